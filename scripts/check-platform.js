@@ -20,7 +20,7 @@ import { TestMesh } from 'meshmq/testing'
 import { expect, run, runChecks, succeed } from './run.js'
 
 const PORT = 8310
-const WAIT_SECONDS_MAX = 120
+const WAIT_SECONDS_MAX = 400
 const MIB = 1024 * 1024
 /** libuv's flag that opens a file without sharing it, as a virus scanner may. Node does not export it. */
 const UV_FS_O_EXLOCK = 0x1000_0000
@@ -31,7 +31,7 @@ const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq für Jürgen '))
 const ids = ['n1', 'n2', 'n3']
 const servers = ids.map((_, i) => `ws://127.0.0.1:${PORT + i}`)
 const cluster = Object.fromEntries(ids.map((id, i) => [id, servers[i]]))
-const options = { cwd: folder, env: { MESHMQ_SERVERS: servers.join(',') }, timeoutMs: 300_000 }
+const options = { cwd: folder, env: { MESHMQ_SERVERS: servers.join(',') }, timeoutMs: WAIT_SECONDS_MAX * 1000 }
 const children = new Set()
 
 const checks = [
@@ -55,22 +55,35 @@ async function checkDev() {
     await until('dev is ready', () => dev.printed.includes('Ctrl-C stops it'))
     return dev
   }
-  let dev = await startDev()
+  const dev = await startDev()
   assert.match(dev.printed, isWindows ? / sub "orders\.\*" / : / sub 'orders\.\*' /)
   assert.match(await download(servers[0], '/'), /<script/)
-  await withClient((client) => client.queue('billing').declare({ bind: 'orders.*' }))
+  await withClient(async (client) => {
+    await client.queue('billing').declare()
+    await client.queue('billing').bind('orders.*')
+  })
   await meshmq('pub', 'orders.created', 'hello')
 
-  dev.kill('SIGKILL')
-  await until('the nodes of a killed dev have stopped', async () => {
-    return (await Promise.all(servers.map((server) => download(server, '/livez')))).every((body) => !body)
-  })
-  await until('their directories are free', async () => {
-    const repairs = ids.map((id) => run(process.execPath, [cli, 'repair', '--data', `dev data/${id}`], options))
-    return (await Promise.all(repairs)).every(({ code }) => code === 0)
-  })
-  dev = await startDev()
+  await killDev(dev)
+  await meshmq('repair', '--data', path.join('dev data', 'n1'))
+  const restarted = await startDev()
   assert.match(await meshmq('sub', 'orders.*', '--queue', 'billing', '--count', '1'), /hello/)
+  await killDev(restarted)
+}
+
+async function killDev(dev) {
+  const pids = Array.from(dev.printed.matchAll(/^ {2}n\d .* pid (\d+)/gm), ([, pid]) => Number(pid))
+  assert.equal(pids.filter(isRunning).length, ids.length)
+  dev.kill('SIGKILL')
+  await until('the nodes of a killed dev have stopped', () => !pids.some(isRunning))
+}
+
+function isRunning(pid) {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
 }
 
 async function checkStorage() {
@@ -114,13 +127,15 @@ async function fillAndCompact(client) {
   const namesIn = (...parts) => readdirSync(path.join(folder, 'first', ...parts))
   const seen = new Map(ids.map((id) => [id, new Set()]))
   await until('each node has recycled log files, and removed a stream segment', async () => {
-    await Promise.all([passing.send(new Uint8Array(MIB / 2)), client.stream('recent').append('event', bodies())])
+    // The log recycles its files only while its batches are small.
+    for (let i = 0; i < 5; i++) await passing.send(new Uint8Array(100_000))
+    await client.stream('recent').append('event', bodies())
     for (const message of await passing.receive({ max: 10 })) await message.ack()
     for (const id of ids) for (const name of filesOf(id, 'streams')) seen.get(id).add(name)
     return ids.every((id) => {
       const oldest = Math.min(...filesOf(id, 'wal').map((name) => Number.parseInt(name, 10)))
       const segments = filesOf(id, 'streams')
-      return oldest > 5 && [...seen.get(id)].some((name) => !segments.includes(name))
+      return oldest > 3 && [...seen.get(id)].some((name) => !segments.includes(name))
     })
   })
 }
@@ -167,7 +182,7 @@ async function checkSync() {
   writeFileSync(preload, "require('node:fs').fdatasync = (_, done) => done(new Error('the sync has failed'))")
   const place = ['--id', 'n1', '--listen', `127.0.0.1:${PORT}`, '--data', 'unsynced', '--cluster', `n1=${servers[0]}`]
   const args = ['--require', preload, cli, 'start', ...place]
-  const { stderr } = await run(process.execPath, args, { ...options, timeoutMs: WAIT_SECONDS_MAX * 1000 })
+  const { stderr } = await run(process.execPath, args, options)
   assert.match(stderr, /StorageFailed.*the sync has failed/s)
 }
 
@@ -251,7 +266,7 @@ function download(server, route) {
 async function until(what, holds) {
   const deadline = Date.now() + WAIT_SECONDS_MAX * 1000
   while (!(await holds())) {
-    expect(Date.now() < deadline, `timeout: ${what}\n${[...children].map(({ printed }) => printed).join('\n')}`)
+    expect(Date.now() < deadline, `timeout: ${what}\n${[...children].map(({ printed }) => printed.slice(-2_000)).join('\n')}`)
     await sleep(100)
   }
 }

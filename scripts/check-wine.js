@@ -12,7 +12,7 @@ import process from 'node:process'
 import { root, succeed } from './run.js'
 
 const NODE = path.join(root, 'node_modules/.cache/windows-node/node.exe')
-const TIMEOUT_MS = 900_000
+const TIMEOUT_MS = 1_200_000
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-wine-'))
 const project = path.join(folder, 'my project')

@@ -36,7 +36,7 @@ export function summaryOf(result: RunResult, folder: string): string {
   return [
     section(HEADLINES[`${valid}`], shown),
     bite.length > 0 && section('Faults that were injected:', bite.map(faultLine)),
-    section('What the clients did:', stats.map(operationLine)),
+    stats.length > 0 && section('What the clients did:', stats.map(operationLine)),
     recoveryText(result),
     `Report, with charts and all counts: ${path.join(folder, 'report.html')}\nRepeat this run: ${commandOf(result.settings)}`,
   ]

@@ -1,3 +1,4 @@
+import { normalize } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import type { LiveEntries } from '../../node/storage/group/held-entries.ts'
 import { isSpareName, segmentSequence } from '../../node/storage/log/segment.ts'
@@ -417,7 +418,7 @@ test('a record that proves that entries before damage still count stays as long 
   bench.world.files.lose(lost)
   const options = { mustExist: true, checkpoint: { group, mark: { index: 28, term: 1 } }, onDoubt: async () => {} }
   const first = await bench.open(options)
-  expect(first.report).toMatchObject({ damages: [{ file: lost }], forgets: false })
+  expect(first.report).toMatchObject({ damages: [{ file: normalize(lost) }], forgets: false })
   expect(await bench.log.missing([1, 2])).toEqual([])
   await bench.compact(29, new Set([1, 2]))
   bench.world.files.crash()

@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { DamagedLogError, StorageFailedError } from '../../node/storage/errors.ts'
 import type { RecoveryReport } from '../../node/storage/start/recovery-report.ts'
@@ -32,7 +33,7 @@ function spoil(world: World, from: number, to: number, code = 'EIO'): void {
   const open = files.open.bind(files)
   files.open = async (path, how) => {
     const file = await open(path, how)
-    if (path !== `${directory}/0000000000000001.wal`) return file
+    if (path !== join(directory, '0000000000000001.wal')) return file
     const read = async (buffer: Uint8Array, position: number): Promise<number> => {
       if (position < to && position + buffer.length > from) throw Object.assign(new Error(code), { code })
       return file.read(buffer, position)

@@ -1,7 +1,7 @@
 /**
  * A small log as it is on disk, with the locations of its batches. The recovery tests truncate it and flip its bytes.
  */
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import type { File, Files } from '../../../node/storage/files/files.ts'
 import { segmentName } from '../../../node/storage/log/segment.ts'
 import { type Entry, EntryType } from '../../../raft/index.ts'
@@ -71,7 +71,7 @@ export async function worldWith(image: Image, damage: (world: World) => void): P
 }
 
 function segmentOf(path: string): number {
-  return Number(path.slice(path.lastIndexOf('/') + 1, -'.wal'.length))
+  return Number(basename(path, '.wal'))
 }
 
 /** Reports every write that is more than zeros written ahead. */
