@@ -165,6 +165,7 @@ export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
 export type {
   FailingQueue,
   FailingSchedule,
+  FailingScript,
   NearLimit,
   ProblemList,
   Problems,

@@ -267,6 +267,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The cluster {{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }}.'
+      - alert: MeshmqScriptFails
+        expr: max by (job, script, user, key) (meshmq_redis_script_failures) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The Redis script {{ $labels.script }} of the user "{{ $labels.user }}" keeps exceeding a limit on the key "{{ $labels.key }}". Raise redisScriptUnits or the heaps, as meshmq check health says.'
       - alert: MeshmqUserNearQuota
         expr: max by (job, user, quota) (meshmq_user_quota_used / (meshmq_user_quota > 0)) >= 0.8
         for: 1m

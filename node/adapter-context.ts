@@ -44,6 +44,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
           () => {},
           (failure: Error) => Promise.reject(new MeshError('NoQuorum', failure.message)),
         ),
+      onStall: (listener) => void replica.stallListeners.add(listener),
       endpoints: (protocol) => core.endpoints(protocol),
       advertise: (protocol, address) => core.advertise(protocol, address),
     },

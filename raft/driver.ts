@@ -17,6 +17,7 @@ import type { Entry, LogIndex, NodeId } from './base/types.ts'
 import { PendingReads, ReadUnavailable } from './pending-reads.ts'
 import { type Proposed, Raft } from './raft.ts'
 import type { ChangeRejection, MembershipChange } from './roles/membership-change.ts'
+import { ExpectedStalls } from './stalls.ts'
 import type { RaftStatus } from './status.ts'
 import { Ticker } from './ticker.ts'
 
@@ -71,6 +72,7 @@ export class RaftDriver {
   readonly #applyBytesMax: number
   readonly #pendingReads: PendingReads
   readonly #ticker: Ticker
+  readonly #stalls: ExpectedStalls
   readonly #timerTicksMax: number
   /** The writes in flight, in the order in which storage will confirm them. */
   readonly #writes: Write[] = []
@@ -78,6 +80,8 @@ export class RaftDriver {
   #committedIndex: LogIndex = 0
   /** The last entry that was postponed because it is slow to apply, so that it is postponed only once. */
   #expensiveIndex: LogIndex = 0
+  /** The last long entry that was about to be applied. */
+  #longIndex: LogIndex = 0
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
   /**
@@ -102,6 +106,7 @@ export class RaftDriver {
     this.#onFatal = options.onFatal
     this.#applyBytesMax = options.applyBytesMax ?? APPLY_BYTES_MAX
     this.#pendingReads = new PendingReads(Math.floor(options.random() * 2 ** 48))
+    this.#stalls = new ExpectedStalls(options.clock)
     const tickMs = options.tickMs ?? TICK_MS
     const { electionTicks } = { ...RAFT_DEFAULTS, ...options.tuning }
     this.#timerTicksMax = Math.max(1, Math.floor(electionTicks * TIMER_FRACTION))
@@ -251,6 +256,11 @@ export class RaftDriver {
     }
   }
 
+  /** Whether peers may be blocked by a long entry, so that their silence is no sign of a failure. */
+  get excusesSilence(): boolean {
+    return this.#stalls.excusesSilence(this.#core.appliedIndex)
+  }
+
   status(): RaftStatus {
     return this.#core.status()
   }
@@ -262,6 +272,7 @@ export class RaftDriver {
   #run<T>(action: () => T): T | undefined {
     if (this.#isStopped) return undefined
     try {
+      if (this.excusesSilence) this.#core.excuseSilence()
       const ticks = this.#ticker.count()
       if (ticks > 0) this.#core.tick(ticks)
       const result = action()
@@ -309,7 +320,8 @@ export class RaftDriver {
   #tick(ticks: number): void {
     this.#run(() => {
       this.#core.tick(ticks)
-      this.#pendingReads.tick(this.#clock.now())
+      // A read that waits for a stalled member does not time out meanwhile.
+      this.#pendingReads.tick(this.excusesSilence ? Number.NEGATIVE_INFINITY : this.#clock.now())
     })
   }
 
@@ -326,6 +338,7 @@ export class RaftDriver {
   }
 
   #write({ reset, hardState, entries, token, messagesAfterSync }: Ready): void {
+    for (const entry of entries) this.#expectStall(entry)
     if (token !== undefined) {
       this.#writes.push({ token, messages: messagesAfterSync })
       const hasBatch = hardState !== undefined || entries.length > 0
@@ -393,9 +406,21 @@ export class RaftDriver {
    * silence of the busy ones for a failure (ADR 58).
    */
   #postpones(entry: Entry): boolean {
-    if (entry.index <= this.#expensiveIndex || !this.#machine.isExpensive?.(entry)) return false
+    if (entry.index <= this.#expensiveIndex) return false
+    // The entry may be from an earlier run of the process, so this process need not have appended it.
+    const isLong = this.#expectStall(entry)
+    if (!isLong && !this.#machine.isExpensive?.(entry)) return false
     this.#expensiveIndex = entry.index
+    if (!isLong) return true
+    this.#longIndex = entry.index
+    this.#machine.beforeStall?.()
     return true
+  }
+
+  #expectStall(entry: Entry): boolean {
+    const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
+    if (stallMsMax > 0) this.#stalls.expect(entry.index, stallMsMax)
+    return stallMsMax > 0
   }
 
   /**
@@ -410,8 +435,13 @@ export class RaftDriver {
   }
 
   #applyEntry(entry: Entry): void {
+    const startMs = entry.index === this.#longIndex ? this.#clock.now() : undefined
     this.#machine.apply(entry)
     this.#core.applied(entry.index)
+    if (startMs === undefined) return
+    const stallMs = this.#clock.now() - startMs
+    this.#stalls.applied(stallMs)
+    this.#machine.afterStall?.(stallMs)
   }
 
   /**

@@ -243,6 +243,16 @@ export class Raft {
     if (state.role === 'leader') leader.expediteCommit(state, id)
   }
 
+  /**
+   * Restarts a leader's check of its quorum, or a follower's election timer, because peers are expected to be silent
+   * (stalls.ts). A follower that knows its leader to be down still campaigns.
+   */
+  excuseSilence(): void {
+    const state = this.#state
+    if (state.role === 'leader') state.excusedTick = state.ticks
+    else if (state.leader !== undefined) state.timer.reset()
+  }
+
   /** Makes a leader send heartbeats and its commit index at once. Has no effect on other members. */
   contactPeers(): void {
     if (this.#state.role === 'leader') leader.contactPeers(this.#state)

@@ -58,10 +58,11 @@ export class RawClient {
 
   /**
    * Sends a frame of Redis operations (wire/frames/pipeline.ts), and resolves when it is applied. Its results are not
-   * returned here: the gateway of the client's node gets them as the effect `pipelineResult`.
+   * returned here: the gateway of the client's node gets them as the effect `pipelineResult`. The deadline is later by
+   * `stallMs`, for a frame that may take long to apply.
    */
-  async sendPipeline(builder: PublishFrameBuilder): Promise<void> {
-    await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs, 'pipeline')
+  async sendPipeline(builder: PublishFrameBuilder, stallMs = 0): Promise<void> {
+    await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs + stallMs, 'pipeline')
   }
 
   /** True if so many bytes are waiting for their outcome that the adapter should delay further batches. */

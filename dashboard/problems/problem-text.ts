@@ -1,5 +1,6 @@
 /** Describes each problem in a sentence, and finds the page on which it can be solved. */
 import type { MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
+import { failingScriptText } from '../../wire/model/management/problems.ts'
 import type { May } from '../../wire/model/permissions.ts'
 import { bytes, count, counted, duration } from '../format.ts'
 import { groupLink, kindNames, stallText } from '../groups/group-text.ts'
@@ -44,6 +45,12 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
       href: linkTo('dead-letters'),
       text: `${counted(messages, 'message')} failed in this queue, and ${messages === 1 ? 'waits' : 'wait'} in ${deadLetterQueue}.`,
     })),
+    ...(problems.scripts?.rows ?? []).map((row) => ({
+      badge: 'failing script',
+      name: row.key || row.script,
+      href: linkTo('limits'),
+      text: `${failingScriptText(row).replace(/^the/, 'The')}.`,
+    })),
     ...problems.limits.rows.map((row) => limitText(row, may)),
     ...problems.schedules.rows.map(({ schedule, message }) => ({
       badge: 'schedule not run',
@@ -62,6 +69,7 @@ export function omittedText(problems: Problems): string {
     'stalled queue': problems.stalledQueues,
     'failing queue': problems.failingQueues,
     'dead-letter source': problems.deadLetters ?? { total: 0, rows: [] },
+    'failing script': problems.scripts ?? { total: 0, rows: [] },
     limit: problems.limits,
     schedule: problems.schedules,
   }

@@ -19,7 +19,7 @@ import { addLinks } from './link-metrics.ts'
 import { LoopStall } from './loop-stall.ts'
 import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process-metrics.ts'
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
-import { addRedisUsage } from './redis-metrics.ts'
+import { addFailingScripts, addRedisUsage } from './redis-metrics.ts'
 import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { BroadcastMetrics, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
@@ -115,6 +115,7 @@ export class NodeMetrics {
       if (state.limits !== undefined) addLimits(scrape, state.limits)
       if (state.quotas !== undefined) addQuotas(scrape, state.quotas)
       if (state.redis !== undefined) addRedisUsage(scrape, state.redis, queueSeriesMax)
+      addFailingScripts(scrape, state.failingScripts ?? [])
       await addQueues(scrape, state, queueSeriesMax)
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
       if (state.links !== undefined) await addLinks(scrape, state.links)

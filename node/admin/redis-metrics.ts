@@ -1,6 +1,7 @@
 /** The metrics of Redis's keys and scripts. */
 import type { Registry } from 'prom-client'
 import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
+import type { FailingScript } from '../../wire/model/management/problems.ts'
 import { addCounters, addGauges, type Sample } from './series.ts'
 
 const GAUGES = [
@@ -20,4 +21,9 @@ export function addRedisUsage(registry: Registry, { databases, users, scripts }:
     scripts.map((each): Sample => [{ sha: each.sha, user: each.user }, each[field]])
   addCounters(registry, 'meshmq_redis_script_calls_total', 'Runs of the scripts that cost most', samples('calls'))
   addCounters(registry, 'meshmq_redis_script_units_total', 'Meter units of these runs', samples('units'))
+}
+
+export function addFailingScripts(registry: Registry, scripts: readonly FailingScript[]): void {
+  const samples = scripts.map(({ script, user, key, failures }): Sample => [{ script, user, key }, failures])
+  addGauges(registry, 'meshmq_redis_script_failures', 'Failures of the scripts that keep exceeding a limit', samples)
 }

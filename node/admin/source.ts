@@ -9,6 +9,7 @@ import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
 import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
+import type { FailingScript } from '../../wire/model/management/problems.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
 import type { Totals } from '../machine/index.ts'
@@ -88,6 +89,8 @@ export interface NodeStatus {
   readonly alarms: readonly string[]
   /** The resident memory of the node's process. Absent if it is not measured. */
   readonly memoryBytes?: number
+  /** The Redis scripts that keep failing at a limit. Absent in the status of older nodes. */
+  readonly failingScripts?: readonly FailingScript[]
   /** The node's heap, and the cluster's memory alarm. Absent in the status of a release before 0.5.0. */
   readonly memory?: MemoryStatus
   /** The replicated clock that the leader stamps on log entries, milliseconds. It stands still without a leader. */
@@ -304,6 +307,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly links?: LinkSource
   readonly results?: ResultMetrics
   readonly limits?: readonly LimitUsage[]
+  readonly failingScripts?: readonly FailingScript[]
   readonly redis?: RedisUsage
   readonly quotas?: readonly QuotaInUse[]
 }

@@ -231,6 +231,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       alarms: this.#alarms(),
       ...(memoryBytes !== undefined && { memoryBytes: memoryBytes() }),
       memory: this.#options.memory.status(),
+      failingScripts: replica.machine.redis.failingScripts(replica.wallNow()),
       machineTimeMs: replica.machine.timeMs,
       machine: machineUpgrade.status(),
       members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
@@ -316,6 +317,7 @@ export class StatusReporter implements AdminSource, StatusReport {
             ...stateMetrics(machine, gateway),
             schedules,
             streams: streamsMetrics(machine, replica.wallNow()),
+            failingScripts: machine.redis.failingScripts(replica.wallNow()),
             links: linkSource(machine, gateway, replica.wallNow()),
           }
         : undefined,

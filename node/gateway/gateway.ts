@@ -525,8 +525,12 @@ export class Gateway implements ClientEffects {
     if (this.#sessions.size + this.#handshakes.size + this.#detaching.size === 0) this.#draining?.done()
   }
 
-  #heartbeat(): void {
+  sendHeartbeats(): void {
     for (const session of this.#sessions.values()) session.heartbeat()
+  }
+
+  #heartbeat(): void {
+    this.sendHeartbeats()
     if (this.#isFull) this.#breakDeadlock()
     this.#options.bodies.dropUnused()
   }

@@ -12,6 +12,8 @@ export interface Keyspace {
   /** The Unix time in milliseconds. It is constant during a transaction. */
   readonly nowMs: number
   readonly meter: Meter
+  /** The size of the interpreter's memory for a script, if it is not the usual one. */
+  readonly scriptBytes?: number
   /** Returns a number from 0 to below 1. All nodes get the same sequence. */
   random(): number
 

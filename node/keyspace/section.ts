@@ -3,7 +3,7 @@
  * them. This part of the frame is its *section*. A *content* (`KeyContent`) carries the value of a key that is stored
  * in the log, so that the commands can read it. The format exists since machine version 7.
  *
- *     section:     u8 COMMANDS_MARK | u8 1 if the disks are full | transactions, up to the end
+ *     section:     u8 COMMANDS_MARK | u8 flags (wire/frames/pipeline.ts) | transactions, up to the end
  *     transaction: number of commands | commands | number of contents | contents | string
  *     command:     number: 2 × database, plus 1 for RESP3 | strings: the arguments
  *     content:     number: database | number: from | number: index of the type | string: key | string: version | strings
@@ -12,7 +12,7 @@
  * A number is an unsigned LEB128 of up to four bytes. The last string of a transaction is the MessagePack of its other
  * fields, as in a pipeline without commands. It is empty if the transaction has no other fields.
  */
-import { COMMANDS_MARK } from '../../wire/frames/pipeline.ts'
+import { ATTEMPT_FLAGS, type Attempt, COMMANDS_MARK } from '../../wire/frames/pipeline.ts'
 import { limits } from '../../wire/limits.ts'
 import { contentTypes, type KeyContent, type RawCommand, type RedisTransaction } from '../../wire/redis/operations.ts'
 import { encode } from '../../wire/values/msgpack.ts'
@@ -29,8 +29,8 @@ export interface SectionTransaction {
   readonly rest: Uint8Array | undefined
 }
 
-export function encodeSection(transactions: readonly RedisTransaction[]): Uint8Array {
-  let text = String.fromCharCode(COMMANDS_MARK, 0)
+export function encodeSection(transactions: readonly RedisTransaction[], attempt: Attempt = 'short'): Uint8Array {
+  let text = String.fromCharCode(COMMANDS_MARK, ATTEMPT_FLAGS[attempt])
   for (const { commands = [], contents = [], operations, conditions, sealed, loaded, isStrict } of transactions) {
     text += number(commands.length)
     for (const { database, isResp3, args } of commands) text += number(2 * database + Number(isResp3)) + strings(args)

@@ -119,6 +119,7 @@ export const protocolUsage = {
   redisKeys: (state: State) => storeOf(state)?.compacted?.values ?? 0,
   redisBytes: (state: State) => storeOf(state)?.compacted?.valueBytes ?? 0,
   redisMemory: residentBytes,
+  redisScriptUnits: () => 0,
   redisGroups: (state: State) => groupTotalsOf(state).groups,
   redisPendingEntries: (state: State) => groupTotalsOf(state).pending,
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps this node's level in the replicated memory alarm up to date. A report may be lost, so it is repeated until the
- * state shows it. The alarm of a node that is down ends when the failure detector declares that node lost.
+ * Keeps this node's level in the replicated memory alarm, and the size of its heap, up to date. A report may be lost, so it
+ * is repeated until the state shows it. The alarm of a node that is down ends when the failure detector declares that node lost.
  */
 import type { Clock } from '../../raft/index.ts'
 import type { MemoryLevel, MemoryStatus } from '../../wire/model/management/memory.ts'
@@ -50,8 +50,9 @@ export class AlarmReporter {
       this.#hasReported = true
       heap?.resume(machine.memory.nodes.get(boot.node) ?? 'none')
     }
-    this.#report(boot, heap?.raisesAlarm === true && replica.member === 'voter' ? heap.level : 'none')
-    if (replica.role.role === 'leader') this.#endAlarmsOfFormerVoters()
+    const counted = replica.member === 'voter' ? heap : undefined
+    this.#report(boot, counted?.raisesAlarm ? counted.level : 'none', Math.floor(counted?.limitBytes ?? 0))
+    if (replica.role.role === 'leader') this.#forgetFormerVoters()
     this.#logChange()
   }
 
@@ -74,18 +75,21 @@ export class AlarmReporter {
       : [`the memory alarm is raised by ${raisedBy.join(', ')}: publishes are refused`, ...own]
   }
 
-  #report({ node, bootId }: Boot, level: MemoryLevel): void {
+  #report({ node, bootId }: Boot, level: MemoryLevel, heapBytes: number): void {
     const { id, machine, router } = this.#options.replica
-    if ((machine.memory.nodes.get(node) ?? 'none') === level) return
-    router.offerCommand(encodeNodeCommand(id.id, { type: 'memoryMeasured', node, bootId, level }))
+    const isSizeNew = rulesOf(machine.version).hasLongAttempts && machine.memory.heapBytesOf(node) !== heapBytes
+    if (!isSizeNew && (machine.memory.nodes.get(node) ?? 'none') === level) return
+    router.offerCommand(
+      encodeNodeCommand(id.id, { type: 'memoryMeasured', node, bootId, level, ...(isSizeNew && { heapBytes }) }),
+    )
   }
 
-  #endAlarmsOfFormerVoters(): void {
+  #forgetFormerVoters(): void {
     const { machine, membership } = this.#options.replica
-    if (machine.memory.level === 'none' || membership === undefined) return
+    if (membership === undefined) return
     const voters = [...membership.voters, ...membership.votersOutgoing]
     for (const boot of machine.sessions.boots())
-      if (!voters.some(({ id }) => id === boot.node)) this.#report(boot, 'none')
+      if (!voters.some(({ id }) => id === boot.node)) this.#report(boot, 'none', 0)
   }
 
   #logChange(): void {

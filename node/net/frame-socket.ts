@@ -81,7 +81,7 @@ export interface FrameSocket {
   /** Closes the socket at once, and discards buffered frames. */
   terminate(): void
   /** Sends WebSocket pings, and terminates the socket if nothing arrives for a whole interval. */
-  watch(intervalMs: number): void
+  watch(intervalMs: number, isExcused?: () => boolean): void
 }
 
 export function sendParts(socket: FrameSocket, parts: ByteParts): void {
@@ -216,14 +216,14 @@ export class WebFrameSocket implements FrameSocket {
     if (this.open) this.#socket.ping(nonce)
   }
 
-  watch(intervalMs: number): void {
+  watch(intervalMs: number, isExcused?: () => boolean): void {
     // Any received byte counts as a sign of life, since a large frame may take longer than an interval to arrive.
     let readBytes = -1
     let silentChecks = 0
     const check = () => {
       const { bytesRead } = this.#net
       // A paused socket reads nothing, not even pongs, so its silence does not count against the other end.
-      silentChecks = bytesRead === readBytes && !this.#socket.isPaused ? silentChecks + 1 : 0
+      silentChecks = bytesRead === readBytes && !this.#socket.isPaused && !isExcused?.() ? silentChecks + 1 : 0
       // The ping is queued behind the buffered bytes, so the pong may take as long as sending them.
       const sendingMs = Math.min(SENDING_MS_MAX, (1_000 * this.bufferedBytes) / SLOW_BYTES_PER_SECOND)
       if (silentChecks > sendingMs / intervalMs) return this.terminate()

@@ -116,7 +116,7 @@ export class Dialer {
         onConnected()
         this.#connectedAtMs = clock.now()
         this.#failingSinceMs = undefined
-        socket.watch(pingIntervalMs)
+        socket.watch(pingIntervalMs, this.#options.excusesSilence)
         this.#handlers.onConnection(new PeerConnection(peer, socket))
       }
     }

@@ -37,7 +37,7 @@ export class Listener {
       if (url !== undefined) socket.checkCertificate?.(url)
       cancelTimer()
       socket.send(reply)
-      socket.watch(pingIntervalMs)
+      socket.watch(pingIntervalMs, this.#options.excusesSilence)
       this.#onConnection(new PeerConnection(peer, socket))
     }
     socket.send(acceptance.challenge())

@@ -50,6 +50,8 @@ export interface MeshOptions extends HandshakeOptions {
   readonly handshakeTimeoutMs: number
   /** How often each connection is pinged, milliseconds. It is closed after about twice this time of silence. */
   readonly pingIntervalMs: number
+  /** While this returns true, no connection is closed for its silence. The mesh sets it when it is created. */
+  readonly excusesSilence?: () => boolean
   /** Called with each vote request of another node before Raft gets it, to warn about differing member lists. */
   readonly onVoteRequest?: (request: VoteRequest) => void
 }

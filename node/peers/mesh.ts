@@ -110,7 +110,11 @@ export class Mesh implements Transport {
   #isStopped = false
 
   constructor(given: MeshOptions) {
-    const options = { ...given, knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node) }
+    const options = {
+      ...given,
+      knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node),
+      excusesSilence: () => this.#node.replica.driver.excusesSilence,
+    }
     this.#options = options
     this.#listener = new Listener(options, (connection) => this.#onConnection(connection, 'accepted'))
     for (const [id, url] of options.peers) {

@@ -114,8 +114,8 @@ export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
     this.checkCertificate = needsCertificate ? (url) => checkCertificate(net, url) : undefined
   }
 
-  override watch(intervalMs: number): void {
-    super.watch(intervalMs)
+  override watch(intervalMs: number, isExcused?: () => boolean): void {
+    super.watch(intervalMs, isExcused)
     this.#clocks?.exchange(this.#socket)
   }
 

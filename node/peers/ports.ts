@@ -12,7 +12,7 @@ import type { PeerNote, PeerReply, PeerRequest } from './request-codec.ts'
 export interface MeshNode {
   readonly replica: {
     /** Receives Raft messages, and is notified when a peer's process is down or up again. */
-    readonly driver: Pick<RaftDriver, 'receive' | 'peerDown' | 'peerUp'>
+    readonly driver: Pick<RaftDriver, 'receive' | 'peerDown' | 'peerUp' | 'excusesSilence'>
     readonly proposer: FrameInbox
     readonly router: FrameSender
     onPeerDown(peer: string): void

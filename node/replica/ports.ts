@@ -30,6 +30,8 @@ export interface ClientEffects {
   resync(effects: Iterable<Effect>): void
   /** Backpressure: the router's buffer is full (true), or has capacity again (false). */
   throttle(isFull: boolean): void
+  /** Called before a long entry blocks the node, so that clients wait as long as possible. */
+  sendHeartbeats(): void
 }
 
 /**

@@ -12,7 +12,7 @@
 
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
-import { COMMANDS_MARK, DISK_FULL_AT } from '../../wire/frames/pipeline.ts'
+import { ATTEMPT_FLAGS, attemptOf, COMMANDS_MARK, DISK_FULL, FLAGS_AT } from '../../wire/frames/pipeline.ts'
 import { onlyAcknowledges, onlyDeletes, readPublishFrame } from '../../wire/frames/publish.ts'
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { withoutValues } from '../../wire/frames/settle.ts'
@@ -153,6 +153,11 @@ export class Proposer implements FrameInbox {
     this.#clockTimers.watch(dueClockMs)
   }
 
+  /** Takes a stall of the cluster out of machine time, like an outage. So locks, leases and sessions survive it. */
+  skipStall(ms: number): void {
+    if (this.#timeBase !== undefined) this.#timeBase = { ...this.#timeBase, sinceMs: this.#timeBase.sinceMs + ms }
+  }
+
   /** Re-arms the wall-clock timer in case the clock has jumped. Call about once a second. */
   checkClock(): void {
     this.#clockTimers.rearm()
@@ -242,9 +247,9 @@ const COMMAND_BYTES_MAX = 64 * 1024
  */
 function markedAsDiskFull(frame: Uint8Array): Uint8Array {
   const section = readPublishFrame(frame, viewOf(frame), 0, frame.length)?.pipeline
-  if (section?.[0] !== COMMANDS_MARK || section.length <= DISK_FULL_AT) return frame
+  if (section?.[0] !== COMMANDS_MARK || section.length <= FLAGS_AT) return frame
   if (section.length > COMMAND_BYTES_MAX) return refusePublishFrame(frame, 'DiskFull')
   const marked = new Uint8Array(frame)
-  marked[section.byteOffset - frame.byteOffset + DISK_FULL_AT] = 1
+  marked[section.byteOffset - frame.byteOffset + FLAGS_AT] = ATTEMPT_FLAGS[attemptOf(section)] | DISK_FULL
   return marked
 }

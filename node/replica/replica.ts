@@ -92,6 +92,7 @@ const BARRIER_MS = 5_000
 const COMMIT_NOTICE_MS = 10
 /** Poll interval for the new leader during a leadership transfer. Milliseconds. */
 const HANDOVER_POLL_MS = 5
+const LOGGED_STALL_MS = 1_000
 
 export class Replica implements StateMachine {
   readonly id: GroupId
@@ -100,6 +101,8 @@ export class Replica implements StateMachine {
   readonly proposer: Proposer
   readonly router: Router
   readonly coordinator: Coordinator
+  /** The adapters' listeners, which send their clients heartbeats before a long entry blocks the node. */
+  readonly stallListeners = new Set<() => void>()
   readonly #options: ReplicaOptions
   readonly #node: ReplicaNode
   readonly #failureDetector: FailureDetector
@@ -344,6 +347,21 @@ export class Replica implements StateMachine {
 
   isExpensive(entry: Entry): boolean {
     return entry.type === EntryType.command && this.machine.isExpensive(entry.data)
+  }
+
+  stallMsMax(entry: Entry): number {
+    return entry.type === EntryType.command ? this.machine.redis.stallMsMax(entry.data) : 0
+  }
+
+  beforeStall(): void {
+    this.#node.gateway.sendHeartbeats()
+    for (const listener of this.stallListeners) listener()
+  }
+
+  afterStall(ms: number): void {
+    this.proposer.skipStall(ms)
+    if (ms >= LOGGED_STALL_MS)
+      this.#options.config.logger.warn('a long Redis script has blocked this node', { ms: Math.round(ms) })
   }
 
   apply(entry: Entry): void {

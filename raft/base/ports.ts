@@ -103,6 +103,15 @@ export interface StateMachine {
   apply(entry: Entry): void
   /** Whether the next entry may take long to apply. A leader then tells its peers of the commit before it begins. */
   isExpensive?(entry: Entry): boolean
+  /**
+   * The longest that applying this entry may block a member, or 0 for an ordinary entry. Members expect each other's
+   * silence around such a *long* entry (raft/stalls.ts). It is called when the entry is appended, and before it is applied.
+   */
+  stallMsMax?(entry: Entry): number
+  /** Called one event-loop turn before a long entry is applied. */
+  beforeStall?(): void
+  /** Called after a long entry was applied, with the time that this took. */
+  afterStall?(ms: number): void
   /** While this is true, the driver applies no committed entries. Call RaftDriver.resume() when it has become false. */
   readonly isPaused?: boolean
   onRoleChange(change: RoleChange): void

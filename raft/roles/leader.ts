@@ -98,7 +98,10 @@ function noticeTick(state: RaftState): number {
 
 /** The tick at which the leader last heard from a quorum. It steps down if that is too long ago (CheckQuorum). */
 function quorumActiveTick(state: RaftState): number {
-  return quorumOf(state, state.ticks, (progress) => progress.activeTick)
+  return Math.max(
+    state.excusedTick,
+    quorumOf(state, state.ticks, (progress) => progress.activeTick),
+  )
 }
 
 /**

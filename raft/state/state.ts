@@ -83,6 +83,8 @@ export class RaftState {
   confirmedCommit: LogIndex = 0
   /** Ticks since this process began. */
   ticks = 0
+  /** The last tick at which the silence of peers was expected. A leader counts their silence from then on. */
+  excusedTick = 0
   /** Elections in which this node was a candidate; pre-votes do not count. For tests and metrics. */
   elections = 0
   /** The vote responses of this node's current election campaign. They are kept after the campaign is won. */

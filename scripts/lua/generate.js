@@ -13,7 +13,7 @@ import { rewrite } from './rewrite.js'
 
 const INPUT_SHA256 = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610'
 /** The interpreter is part of the log's format. After a release, another one needs a new machine version (ADR 65). */
-const OUTPUT_SHA256 = '56e85999b2d1ded3ffdbd0cb298e98bb06ca60b2beb1c11795ba30b05d29d96a'
+const OUTPUT_SHA256 = '3916500cf3d84eea3696c9bd16ce84d2e6d0ccd80f68e0128d4e6e683b8c7317'
 
 export const LUA_MODULE = 'node/keyspace/lua/wasm.generated.js'
 const file = path.resolve(import.meta.dirname, '../..', LUA_MODULE)

@@ -10,7 +10,8 @@ const Section = { type: 1, import: 2, function: 3, table: 4, memory: 5, global: 
 const Global = { stackPointer: 0, units: 4, frames: 5, stackLow: 6 }
 /** The argument of the import `stop`. */
 const Stop = { units: 0, depth: 1, memory: 2 }
-const MEMORY_PAGES = 1024
+/** The interpreter never grows its memory. The host does so before the start, for a long attempt (ADR 67). */
+const MEMORY_PAGES = { min: 1024, max: 16_384 }
 /** The C stack grows down from 4,224,576, so it has about 1 MiB. The host uses the space below. */
 const STACK_LIMIT = 3 * 1024 * 1024
 /** The function table gets this many entries at its end that call the import `host`. */
@@ -170,7 +171,7 @@ function encode(module) {
     [Section.type]: types.map(({ parameters, results }) => [0x60, vector(parameters), vector(results)]),
     [Section.function]: functions.map(({ type }) => unsigned(type)),
     [Section.table]: [[0x70, fixedSize(table.length + 1)]],
-    [Section.memory]: [fixedSize(MEMORY_PAGES)],
+    [Section.memory]: [[1, unsigned(MEMORY_PAGES.min), unsigned(MEMORY_PAGES.max)]],
     [Section.global]: globals,
     [Section.export]: exports.map(({ name, kind, index }) => [text(name), kind, unsigned(index)]),
     [Section.element]: [[0, assemble('i32.const 1; end'), vector(table.map(unsigned))]],

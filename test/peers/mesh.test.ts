@@ -44,7 +44,7 @@ class Station {
     const clocks = new PeerClocks(() => Date.now() + clockAheadMs, systemClock.now)
     const node: MeshNode = {
       replica: {
-        driver: { receive: quiet, peerDown: quiet, peerUp: quiet },
+        driver: { receive: quiet, peerDown: quiet, excusesSilence: false, peerUp: quiet },
         proposer: { gather: quiet },
         router: { onRoute: quiet },
         onPeerDown: quiet,

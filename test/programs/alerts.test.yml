@@ -350,7 +350,14 @@ tests:
       - { series: 'meshmq_user_quota_used{job="orders",instance="n1",user="shop",quota="diskBytes"}', values: '80x40' }
       - { series: 'meshmq_user_quota{job="orders",instance="n1",user="shop",quota="queues"}', values: '0x40' }
       - { series: 'meshmq_user_quota_used{job="orders",instance="n1",user="shop",quota="queues"}', values: '1x40' }
+      - { series: 'meshmq_redis_script_failures{job="orders",instance="n1",script="ab12",user="shop",key="jobs"}', values: '2x40' }
     alert_rule_test:
+      - alertname: MeshmqScriptFails
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, script: ab12, user: shop, key: jobs }
+            exp_annotations:
+              summary: 'The Redis script ab12 of the user "shop" keeps exceeding a limit on the key "jobs". Raise redisScriptUnits or the heaps, as meshmq check health says.'
       - alertname: MeshmqUserNearQuota
         eval_time: 5m
         exp_alerts:

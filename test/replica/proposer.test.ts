@@ -6,7 +6,7 @@ import { HOLD_BYTES_MAX, HOLD_FROM_FRAMES, HOLD_MS_MAX } from '../../node/replic
 import { Proposer } from '../../node/replica/proposer.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
 import { ReportKind } from '../../wire/frames/job-reports.ts'
-import { DISK_FULL_AT } from '../../wire/frames/pipeline.ts'
+import { FLAGS_AT } from '../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
 import { SettleOutcome, withoutValues } from '../../wire/frames/settle.ts'
@@ -362,7 +362,7 @@ describe('the proposer', () => {
     proposer.begin({ timeMs: 0, wallMs: 0, version: 7 })
     const frameOf = (bytes: number, mark = 0) => {
       const made = pipelineFrame({ session: 7, epoch: 8, sequence: 1 }, [multi(['SET', 'k', 'x'.repeat(bytes)])])
-      made.pipeline![DISK_FULL_AT] = mark
+      made.pipeline![FLAGS_AT] = mark
       return encodeFrame(made)
     }
     const [small, large] = [frameOf(1), frameOf(70_000)]

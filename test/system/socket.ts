@@ -143,12 +143,12 @@ export class SimulatedSocket implements PeerSocket {
     if (this.#state === 'open') this.#post('ping')
   }
 
-  watch(intervalMs: number): void {
+  watch(intervalMs: number, isExcused?: () => boolean): void {
     const { clock } = this.host
     this.#heard = true
     const check = (): void => {
       if (this.#state === 'closed') return
-      if (!this.#heard && !this.#paused) return this.terminate()
+      if (!this.#heard && !this.#paused && !isExcused?.()) return this.terminate()
       this.#heard = false
       if (this.#state === 'open') this.#post('ping')
       arm()

@@ -15,10 +15,23 @@ import { encode } from '../values/msgpack.ts'
  */
 export const COMMANDS_MARK = 0xc1
 /**
- * The offset of the "disk full" flag in encoded Redis commands. The leader sets the flag, so that all replicas agree on
- * whether the disk is full.
+ * The offset of the flags in encoded Redis commands. The adapter sets the attempt. The leader sets `DISK_FULL`, so that
+ * all replicas agree on whether the disk is full.
  */
-export const DISK_FULL_AT = 1
+export const FLAGS_AT = 1
+export const DISK_FULL = 1
+
+/**
+ * Which budget a transaction gets (ADR 67). Each begins with a `short` attempt. If that is not enough, it is sent again
+ * as a `long` one, or as a `reduced` one if it has failed recently. These two exist since machine version 8.
+ */
+export type Attempt = 'short' | 'long' | 'reduced'
+export const ATTEMPT_FLAGS: Readonly<Record<Attempt, number>> = { short: 0, long: 0x10, reduced: 0x20 }
+
+export function attemptOf(section: Uint8Array): Attempt {
+  const flags = section[0] === COMMANDS_MARK ? (section[FLAGS_AT] ?? 0) & ~DISK_FULL : 0
+  return flags === ATTEMPT_FLAGS.long ? 'long' : flags === ATTEMPT_FLAGS.reduced ? 'reduced' : 'short'
+}
 
 export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8Array {
   return encode(transactions)

@@ -225,6 +225,13 @@ export function onlyAcknowledges(view: DataView, at: number): boolean {
   return publishHeader.topicsAt(view, at) <= view.byteLength && publishHeader.attributeBits(view, at) === 0
 }
 
+/** The section of a pipeline frame, without validating the frame's messages. It is empty if the header is invalid. */
+export function pipelineSectionOf(bytes: Uint8Array, view: DataView, at: number, length: number): Uint8Array {
+  return hasValidHeader(view, at, length) && publishHeader.isAtomic(view, at)
+    ? new PublishFrame(bytes, view, at).pipeline
+    : new Uint8Array(0)
+}
+
 /** Whether all messages of a publish frame delete keys of stores. */
 export function onlyDeletes(frame: PublishFrame): boolean {
   if (!frame.hasAppends || frame.size(0, frame.count) > 0) return false

@@ -47,6 +47,13 @@ export const clusterLimits = {
   },
   redisBytes: { ...bytes('names and values of Redis keys', () => defaults.maxBytes), byDefault: 512 * MIB },
   redisMemory: { ...bytes('memory of resident Redis keys', () => 512 * MIB), memoryEach: 1 },
+  redisScriptUnits: {
+    description: 'work of one Redis script or transaction',
+    unit: 'count',
+    fixed: () => 1_000_000_000,
+    highest: 10_000_000_000,
+    memoryEach: 0,
+  },
   redisGroups: count('groups of Redis streams', 'readerGroupsMax', 50_000, 500),
   redisPendingEntries: count('pending entries of all Redis groups', 'pendingEntriesMax', 4_000_000, 140),
   dedupIds: count('dedup ids', 'dedupIdsMax', 4_000_000, 90),
@@ -78,7 +85,7 @@ export interface LimitUsage {
   readonly unit: 'count' | 'bytes' | 'ms'
   /**
    * How much of the limit is in use. It can exceed `limit` after the limit was lowered. For `transactionMs` it is the
-   * age of the oldest open transaction.
+   * age of the oldest open transaction. For `redisScriptUnits` it is 0, since no script runs during the query.
    */
   readonly used: number
   /** The limit's current value. */

@@ -195,6 +195,7 @@ export type Need = { readonly name: string; readonly streamId: number } & (
  * - `unloaded`: the adapter must first read other pending entries.
  * - `resident`: this key must be used as an in-memory key.
  * - `frozen`: this key is being converted to an in-memory key.
+ * - `long`: the transaction has exceeded the budget of a short attempt, and needs a long one.
  * - `code`: an error occurred.
  */
 export type Stop =
@@ -203,6 +204,7 @@ export type Stop =
   | { readonly unloaded: true }
   | { readonly resident: string }
   | { readonly frozen: string }
+  | { readonly long: true }
   | { readonly code: ErrorCode; readonly message: string; readonly values?: CommandResults['values'] }
 
 /** A Pub/Sub message that a Lua script has published, in Latin-1. The caller's node sends it out after the commit. */

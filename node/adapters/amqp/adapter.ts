@@ -57,6 +57,9 @@ class AmqpHandler implements ProtocolHandler {
       countRefused,
       streamBuffers: new StreamBuffers(),
     }
+    cluster.onStall(() => {
+      for (const connection of this.#connections) connection.sendHeartbeat()
+    })
     this.#openChannel = (context, number) => new Channel(context, number, services)
   }
 

@@ -196,6 +196,11 @@ export class AmqpConnection {
     throw new MeshError('Closed', 'the client has left')
   }
 
+  /** Sends a heartbeat ahead of its time, if the client expects heartbeats. */
+  sendHeartbeat(): void {
+    this.#heartbeats?.beat()
+  }
+
   #startHeartbeats(intervalMs: number): void {
     const stream = this.#stream
     this.#heartbeats = new Heartbeats(this.#options.clock, intervalMs, {

@@ -20,6 +20,7 @@ export class Heartbeats {
   readonly #stop: () => void
   /** The number of heartbeat checks since the client last sent data. */
   #idleChecks = 0
+  #isStopped = false
 
   constructor(clock: Clock, intervalMs: number, callbacks: HeartbeatCallbacks) {
     this.#clock = clock
@@ -32,7 +33,12 @@ export class Heartbeats {
     this.#idleChecks = 0
   }
 
+  beat(): void {
+    if (!this.#isStopped) this.#callbacks.beat()
+  }
+
   stop(): void {
+    this.#isStopped = true
     this.#stop()
   }
 

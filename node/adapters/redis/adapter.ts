@@ -8,6 +8,7 @@ import { listClients } from './client-list.ts'
 import type { Services } from './command.ts'
 import { RedisConnection } from './connection.ts'
 import { KeyLocks } from './execution/key-locks.ts'
+import { LongAttempts } from './execution/long-attempts.ts'
 import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
@@ -28,6 +29,7 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
     startedMs: Date.now(),
     waiters: new Waiters(host.redis),
     locks: new KeyLocks(),
+    longAttempts: new LongAttempts(host.redis, systemClock),
     sharedPipelines: new SharedPipelines(host.redis, host.isAttached, backgroundClock),
     logClosing: atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined, reason: string) =>
       host.config.logger.warn('closed a connection for Redis', { from, reason }),

@@ -12,6 +12,7 @@ import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { BudgetShare } from '../shared/request-budget.ts'
 import type { ClientDetails } from './client-details.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
+import type { LongAttempts } from './execution/long-attempts.ts'
 import type { Current, Reads } from './execution/reads.ts'
 import type { SharedPipelines } from './execution/shared-pipelines.ts'
 import type { Blocked, Waiters } from './execution/waiters.ts'
@@ -29,6 +30,7 @@ export interface Services {
   readonly startedMs: number
   readonly waiters: Waiters
   readonly locks: KeyLocks
+  readonly longAttempts: LongAttempts
   readonly sharedPipelines: SharedPipelines<Request>
   readonly logClosing: (from: string | undefined, reason: string) => void
 }

@@ -59,6 +59,8 @@ export interface Cluster {
    * NoQuorum.
    */
   catchUp(): Promise<void>
+  /** Calls the listener shortly before a long Redis script blocks the node, for as long as the node runs. */
+  onStall(listener: () => void): void
   /** The address that each node last advertised for the protocol, in the order in which they were first advertised. */
   endpoints(protocol: string): Endpoint[]
   /**

@@ -48,6 +48,8 @@ export interface RedisServices {
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined
   /** Whether the transactions would change nothing, judging by the local replica, which may be stale. */
   changeNothing(transactions: readonly RedisTransaction[]): boolean
+  /** The limits of a long attempt, and the longest that it may stall a node (ADR 67). */
+  readonly longAttemptLimits: { readonly totalUnits: number; readonly bytes: number; readonly stallMsMax: number }
   /** The `jobId` for the push of a single element, with which a due job may exceed limits (ADR 64). */
   jobIdOf(list: string, element: Buffer): string | undefined
   /** Whether the cluster's machine version supports in-memory (resident) keys and the commands on them. */

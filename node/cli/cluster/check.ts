@@ -9,6 +9,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueRow } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { failingScriptText } from '../../../wire/model/management/problems.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { NodeStatus } from '../../admin/index.ts'
 import { type ClusterView, viewCluster } from '../connect/cluster-view.ts'
@@ -150,6 +151,8 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
     if (status === undefined) return [`${id} does not answer`]
     return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarmsOf(id, status)]
   })
+  const leading = members.find(({ status }) => status?.role === 'leader')?.status
+  for (const script of leading?.failingScripts ?? []) problems.push(failingScriptText(script).replaceAll('|', ' '))
   const isFull = members.some(
     ({ status }) => status?.role === 'leader' && (status.diskFull || (status.memory?.alarm ?? 'none') !== 'none'),
   )

@@ -88,6 +88,10 @@ export class RedisGateway {
     return this.#replica.machine.redis.hasResidentKeys
   }
 
+  get longAttemptLimits(): Machine['redis']['longAttemptLimits'] {
+    return this.#replica.machine.redis.longAttemptLimits
+  }
+
   jobIdOf(list: string, element: Buffer): string | undefined {
     return this.#replica.machine.redis.jobIdOf(list, element)
   }

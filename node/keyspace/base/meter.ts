@@ -23,6 +23,16 @@ export class Abort {
   }
 }
 
+/** The work or the memory has exceeded the transaction's budget, so a larger budget may let it pass. */
+export class OverBudget extends Abort {
+  readonly resource: 'total work' | 'work of a step' | 'memory'
+
+  constructor(resource: OverBudget['resource'], subject: string, limit: string) {
+    super('LimitExceeded', `the ${subject} has exceeded the limit of ${limit}, and has changed nothing`)
+    this.resource = resource
+  }
+}
+
 export class Meter {
   readonly #budget: number
   limit: number
@@ -42,10 +52,7 @@ export class Meter {
   charge(units: number): void {
     this.used += units
     if (this.used <= this.limit) return
-    throw new Abort(
-      'LimitExceeded',
-      `the command or script has exceeded the limit of ${this.#budget} work units, and has changed nothing`,
-    )
+    throw new OverBudget('work of a step', 'command or script', `${this.#budget} work units`)
   }
 
   chargeBytes(bytes: number): void {

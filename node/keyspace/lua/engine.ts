@@ -7,7 +7,7 @@ import { error } from '../base/errors.ts'
 import { Meter } from '../base/meter.ts'
 import { ErrorReply, type Reply } from '../base/replies.ts'
 import { Type } from './api.ts'
-import { COMPILE_UNITS_MAX, Cost, exceeded, interpreterFault } from './limits.ts'
+import { COMPILE_UNITS_MAX, Cost, exceeded, interpreterFault, MEMORY_BYTES } from './limits.ts'
 import type { Image } from './memory.ts'
 import { popReply, readLine, setItems } from './replies.ts'
 import { Run, type ScriptHost } from './run.ts'
@@ -34,6 +34,8 @@ export interface Script {
 
 export class Engine {
   #vm: Vm | undefined
+  /** The interpreter with a larger memory, for long attempts. Only the pages that a script has used take real memory. */
+  #largeVm: Vm | undefined
   /** A snapshot of the interpreter's memory before any script is loaded. */
   #base: Image | undefined
   /** The compiled scripts by SHA-1, least recently used first. */
@@ -62,7 +64,7 @@ export class Engine {
    */
   run(script: Script, keys: readonly string[], args: readonly string[], host: ScriptHost, isReadOnly: boolean): Reply {
     host.meter.charge(Cost.run + Math.ceil(script.image.heap.length / IMAGE_BYTES_PER_UNIT))
-    return this.#enter(script.image, host.meter, (lua) => {
+    return this.#enter(this.#vmWith(host.scriptBytes), script.image, host.meter, (lua) => {
       const run = new Run(host, isReadOnly || script.shebang?.mayWrite === false)
       lua.run = run
       lua.pushCopy(Slot.keys)
@@ -85,7 +87,7 @@ export class Engine {
       budget.charge(Cost.compile)
       budget.chargeBytes(source.length)
       const shebang = parseShebang(source)
-      const image = this.#enter(undefined, budget, (lua) => {
+      const image = this.#enter(this.#vmWith(), undefined, budget, (lua) => {
         if (!lua.load(source.slice(shebang?.length), '@user_script'))
           throw error(`Error compiling script (new function): ${readLine(lua)}`)
         lua.postponeCollection(BYTES_BEFORE_COLLECTION)
@@ -98,8 +100,18 @@ export class Engine {
     }
   }
 
-  #enter<Result>(image: Image | undefined, meter: Meter, work: (lua: Vm) => Result): Result {
-    const lua = this.#vm ?? this.#start()
+  /** Gives back the memory that long attempts have used beyond the usual size. Call it when one has ended. */
+  release(): void {
+    if ((this.#largeVm?.memory.usedBytes ?? 0) > MEMORY_BYTES) this.#largeVm = undefined
+  }
+
+  #vmWith(memoryBytes = MEMORY_BYTES): Vm {
+    if (memoryBytes === MEMORY_BYTES) this.#vm ??= this.#start(memoryBytes)
+    else if (this.#largeVm?.memory.bytes.length !== memoryBytes) this.#largeVm = this.#start(memoryBytes)
+    return memoryBytes === MEMORY_BYTES ? this.#vm! : this.#largeVm!
+  }
+
+  #enter<Result>(lua: Vm, image: Image | undefined, meter: Meter, work: (lua: Vm) => Result): Result {
     lua.reset(image ?? this.#base!, meter)
     try {
       return work(lua)
@@ -107,7 +119,8 @@ export class Engine {
       if (!(thrown instanceof WebAssembly.RuntimeError) && thrown !== interpreterFault) throw thrown
       // Discard the interpreter after a WebAssembly trap or another internal fault. It may have written to memory that
       // `reset` does not clear.
-      this.#vm = undefined
+      if (lua === this.#vm) this.#vm = undefined
+      else this.#largeVm = undefined
       throw interpreterFault
     } finally {
       lua.run = undefined
@@ -115,11 +128,10 @@ export class Engine {
     }
   }
 
-  #start(): Vm {
-    const lua = new Vm()
+  #start(memoryBytes: number): Vm {
+    const lua = new Vm(memoryBytes)
     buildSandbox(lua)
     this.#base = lua.memory.snapshot()
-    this.#vm = lua
     return lua
   }
 }

@@ -7,6 +7,8 @@ export const FRAMES_MAX = 600
 export const NESTING_MAX = 1000
 /** The maximum nesting depth of the tables in a script's reply. */
 export const REPLY_NESTING_MAX = 128
+/** The size of the interpreter's memory, unless a long attempt allows more. */
+export const MEMORY_BYTES = 64 * 1024 * 1024
 export const COMPILE_UNITS_MAX = 10_000_000
 
 export const Cost = {

@@ -42,6 +42,11 @@ export class Memory {
     api.set_stackLow(HEAP_START)
   }
 
+  /** The end of the memory that the last run has used. */
+  get usedBytes(): number {
+    return this.word(HEAP_END_AT)
+  }
+
   word(address: number): number {
     return this.words[address >> 2]!
   }

@@ -1,7 +1,7 @@
 /** The state that the libraries keep outside the interpreter's memory. Each run of a script gets a new one. */
 import type { Keyspace } from '../keyspace.ts'
 
-export type ScriptHost = Pick<Keyspace, 'meter' | 'call' | 'random'>
+export type ScriptHost = Pick<Keyspace, 'meter' | 'scriptBytes' | 'call' | 'random'>
 
 export class JsonSettings {
   convertsSparse = false

@@ -4,9 +4,9 @@
  */
 import { Buffer } from 'node:buffer'
 import { brotliDecompressSync } from 'node:zlib'
-import { Meter } from '../base/meter.ts'
+import { Meter, OverBudget } from '../base/meter.ts'
 import type { Api } from './api.ts'
-import { Cost, exceeded, FRAMES_MAX, interpreterFault } from './limits.ts'
+import { Cost, exceeded, FRAMES_MAX, interpreterFault, MEMORY_BYTES } from './limits.ts'
 import type { Image } from './memory.ts'
 import { parseUnsigned } from './numbers.ts'
 import type { Run } from './run.ts'
@@ -17,6 +17,7 @@ import { compressedWasm } from './wasm.generated.js'
 export type HostFunction = (lua: Vm, run: Run) => number
 export type Library = Readonly<Record<string, HostFunction | string | number | null>>
 
+const PAGE_BYTES = 64 * 1024
 const UNWIND = Symbol('Lua error')
 /**
  * The codes by which the interpreter says which limit a script has exceeded, when it calls the host function `stop`.
@@ -39,7 +40,7 @@ export class Vm extends Stack {
   /** The work units that the interpreter had left when the meter was last updated. */
   #granted = 0
 
-  constructor() {
+  constructor(memoryBytes: number) {
     compiled ??= new WebAssembly.Module(brotliDecompressSync(Buffer.from(compressedWasm(), 'base64')))
     const env = {
       stop: (reason: number) => this.#stop(reason),
@@ -55,7 +56,9 @@ export class Vm extends Stack {
         return parseUnsigned(text, this.integer(2))
       },
     }
-    super({ ...new WebAssembly.Instance(compiled, { env }).exports } as unknown as Api)
+    const api = { ...new WebAssembly.Instance(compiled, { env }).exports } as unknown as Api
+    if (memoryBytes > MEMORY_BYTES) api.memory.grow((memoryBytes - MEMORY_BYTES) / PAGE_BYTES)
+    super(api)
     this.grant()
     this.api.set_frames(FRAMES_MAX)
     this.api.__wasm_call_ctors()
@@ -129,7 +132,8 @@ export class Vm extends Stack {
     // Charge the script's work first. If that exceeds the limit on work units, this call throws the meter's error.
     this.settle()
     if (reason === Stop.depth) throw exceeded(`${FRAMES_MAX} nested calls in the interpreter`)
-    throw exceeded(reason === Stop.memory ? '64 MiB of memory' : 'work units')
+    if (reason === Stop.units) throw exceeded('work units')
+    throw new OverBudget('memory', 'script', `${this.memory.bytes.length / 1024 / 1024} MiB of memory`)
   }
 
   #protect(pointer: number, state: number, data: number): void {

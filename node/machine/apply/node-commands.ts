@@ -145,6 +145,7 @@ function memoryMeasured({ state }: ApplyContext, fields: Fields): void {
   // The report shows that the node is alive. Clear `lost`, so that the node can be marked as lost again later, which
   // ends its memory alarm.
   if (level !== 'none') boot.lost = false
+  if (state.rules.hasLongAttempts && isCount(fields.heapBytes)) boot.heapBytes = fields.heapBytes
   setMemoryLevel(state, fields.node, level)
 }
 

@@ -17,7 +17,11 @@ export function defaultLimit(rules: Rules, name: LimitName): number {
 }
 
 export function limitNamesOf(rules: Rules): readonly LimitName[] {
-  return LIMIT_NAMES.filter((name) => rules.hasResidentKeys || name !== 'redisMemory')
+  const isKnown: Partial<Record<LimitName, boolean>> = {
+    redisMemory: rules.hasResidentKeys,
+    redisScriptUnits: rules.hasLongAttempts,
+  }
+  return LIMIT_NAMES.filter((name) => isKnown[name] ?? true)
 }
 
 /** Rules that delete data use this value, so that lowering a limit below its default deletes nothing. */

@@ -338,6 +338,11 @@ const firstVersions = {
   hasResidentKeys: 7,
   /** LRANGE and LINDEX reach any position of a plain list. Only the number of elements in one reply is limited. */
   readsListsAtAnyDepth: 8,
+  /**
+   * A Redis transaction that exceeds a small budget is stopped, and sent again with a large one (ADR 67). Voters report
+   * the sizes of their heaps, from which its memory is derived.
+   */
+  hasLongAttempts: 8,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   limitsTransactionPartitions: 6,

@@ -17,6 +17,7 @@ const bootColumns = fieldsOf<BootState>()(
     lost: flag,
     voidBelow: real,
     voidAtMs: real,
+    heapBytes: since(8, integer, 0),
   },
   ['sessions', 'openings'],
 )

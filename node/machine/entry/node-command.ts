@@ -67,7 +67,7 @@ export type NodeCommand =
    */
   | ({ readonly type: 'advertise'; readonly protocol: string; readonly address: string } & Boot)
   /** Reports a node's memory alarm level. The leader reports `none` for a non-voter. Since machine version 7. */
-  | ({ readonly type: 'memoryMeasured'; readonly level: MemoryLevel } & Boot)
+  | ({ readonly type: 'memoryMeasured'; readonly level: MemoryLevel; readonly heapBytes?: number } & Boot)
   /**
    * The node has received heartbeats from the members of Kafka groups with these numbers. A repeated report only
    * postpones their timeouts. Since machine version 5.

@@ -290,6 +290,7 @@ function bootFor(context: ApplyContext, node: string, bootId: number): BootState
   // so that two clusters restored from the same backup get different epochs.
   if (boots.size === 0) for (const stream of context.state.streams.values()) stream.epoch += bootId % 2 ** 48
   const boot = new BootState(node, bootId)
+  boot.heapBytes = latest?.heapBytes ?? 0
   boots.set(node, boot)
   return boot
 }

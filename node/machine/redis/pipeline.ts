@@ -3,7 +3,8 @@
  * stored in the state. So a node that misses the effect cannot know what the pipeline did.
  */
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
-import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { type Attempt, attemptOf } from '../../../wire/frames/pipeline.ts'
+import { type PublishFrame, pipelineSectionOf } from '../../../wire/frames/publish.ts'
 import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
 import { invalid } from '../commands/result.ts'
@@ -15,6 +16,7 @@ import type { Session, State } from '../state/state.ts'
 import { auditRejection } from './audit.ts'
 import { transactionsOf } from './checks/validate.ts'
 import { countMessages } from './counters.ts'
+import { budgetOf } from './resident/budgets.ts'
 import { residentOf } from './resident/state.ts'
 import { applyTransactions } from './transactions.ts'
 
@@ -90,4 +92,29 @@ export function hasExpensivePipeline(state: State, data: Uint8Array): boolean {
     if (logHeader.kind(entry.view, at) === FrameKind.pipeline && entry.end(frame) - at > bytesMin) return true
   }
   return false
+}
+
+/** How long a slow machine may take for each work unit of a long attempt. It is several times the usual duration. */
+const STALL_MS_PER_UNIT = 60_000 / 1e9
+/** The allowance for what an attempt costs besides its units, such as decoding and garbage collection. */
+const STALL_MS_MIN = 5_000
+
+/** The longest that this attempt may take to apply. 0 for a short attempt, whose silence needs no excuse (ADR 67). */
+export function stallMsMaxOf(state: State, attempt: Attempt): number {
+  return attempt === 'short' ? 0 : Math.max(STALL_MS_MIN, STALL_MS_PER_UNIT * budgetOf(state, attempt).totalUnits)
+}
+
+/**
+ * Like `stallMsMaxOf`, for the attempts in an entry. It does not check the machine version, since the entry that raises
+ * it may not be applied yet.
+ */
+export function entryStallMsMax(state: State, data: Uint8Array): number {
+  const entry = readEntry(data)
+  let ms = 0
+  for (let frame = 0; entry !== undefined && frame < entry.frames; frame++) {
+    const at = entry.start(frame)
+    if (logHeader.kind(entry.view, at) !== FrameKind.pipeline) continue
+    ms = Math.max(ms, stallMsMaxOf(state, attemptOf(pipelineSectionOf(data, entry.view, at, entry.end(frame) - at))))
+  }
+  return ms
 }

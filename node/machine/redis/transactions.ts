@@ -1,6 +1,6 @@
 /** Applies the transactions of a pipeline in order, and stops at the first one that cannot be applied. */
 
-import { DISK_FULL_AT } from '../../../wire/frames/pipeline.ts'
+import { attemptOf, DISK_FULL, FLAGS_AT } from '../../../wire/frames/pipeline.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import {
   changesListOrStream,
@@ -12,6 +12,7 @@ import {
   type RedisTransaction,
 } from '../../../wire/redis/operations.ts'
 import type { CommandResults, PipelineResult, Result, Stop } from '../../../wire/redis/results.ts'
+import { OverBudget } from '../../keyspace/base/meter.ts'
 import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
 import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'
@@ -38,10 +39,18 @@ import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
 import { dropOldCredits, OperationExceptions } from './frameworks/index.ts'
 import { applyBatch, mayJoinBatch } from './resident/batch.ts'
+import { STANDARD_BUDGET } from './resident/budgets.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
 import { TransactionKeyspace } from './resident/keyspace.ts'
-import { type Prepared, prepareCommands, runCommands, UNITS_PER_ROUTING } from './resident/run.ts'
+import {
+  type PipelineFlags,
+  type Prepared,
+  prepareCommands,
+  rejected,
+  runCommands,
+  UNITS_PER_ROUTING,
+} from './resident/run.ts'
 import { storeOf } from './rules/key-names.ts'
 
 type Handlers<Scope, Types extends OperationType> = {
@@ -106,11 +115,11 @@ export function applyTransactions(
 ): PipelineResult {
   const { state } = context
   const applied: Applied[] = []
-  const isDiskFull = frame.pipeline[DISK_FULL_AT] === 1
+  const flags = flagsOf(state, frame.pipeline)
   let message = 0
   state.workUnits += unblockPop(state, session)
   dropOldCredits(state)
-  for (let mayBatch = !isDiskFull; applied.length < transactions.length; ) {
+  for (let mayBatch = !flags.isDiskFull && flags.attempt === 'short'; applied.length < transactions.length; ) {
     const transaction = transactions[applied.length]!
     const { commands, contents, operations, conditions, sealed = [] } = transaction
     const mayCreateStore = (commands ?? contents) !== undefined && storeOf(state) === undefined
@@ -125,7 +134,7 @@ export function applyTransactions(
     if (commands === undefined && contents !== undefined)
       outcome = convert(context, session, transaction) ?? { results: NO_RESULTS }
     else if (commands !== undefined && operations.length === 0 && conditions === undefined) {
-      outcome = committed(prepareCommands(context, session, transaction, isDiskFull))
+      outcome = committed(prepareCommands(context, session, transaction, flags))
     } else {
       const [budget, loaded, nowMs] = [new ByteBudget(), loadedFor(state, transaction), state.timeMs]
       const scope = {
@@ -141,13 +150,19 @@ export function applyTransactions(
         pushed: [],
         queueReserve: 0,
       }
-      outcome = applyWithOperations(scope, transaction, isDiskFull)
+      outcome = applyWithOperations(scope, transaction, flags)
       for (const operation of operations) message += messagesOf(operation)
     }
     if (outcome === undefined || !('results' in outcome)) return pipelineResult(applied, outcome)
     applied.push(outcome)
   }
   return pipelineResult(applied)
+}
+
+function flagsOf({ rules }: State, section: Uint8Array): PipelineFlags {
+  const attempt = rules.hasLongAttempts ? attemptOf(section) : 'short'
+  const flags = section[FLAGS_AT] ?? 0
+  return { attempt, isDiskFull: (attempt === 'short' ? flags : flags & DISK_FULL) === DISK_FULL }
 }
 
 function committed(prepared: Prepared | Stop): Applied | Stop {
@@ -160,7 +175,7 @@ function committed(prepared: Prepared | Stop): Applied | Stop {
 function applyWithOperations(
   scope: groups.GroupScope,
   transaction: RedisTransaction,
-  isDiskFull: boolean,
+  flags: PipelineFlags,
 ): Applied | Stop | undefined {
   const { state, context, session, loaded } = scope
   const { commands, operations } = transaction
@@ -180,7 +195,7 @@ function applyWithOperations(
         exceptions.rejection())
   if (stop !== undefined) return stop
   if (loaded !== undefined && lacksEntries(state, transaction, loaded)) return { unloaded: true }
-  const prepared = commands && prepareCommands(context, session, transaction, isDiskFull)
+  const prepared = commands && prepareCommands(context, session, transaction, flags)
   if (prepared !== undefined && !('commit' in prepared)) return committed(prepared)
   if (growth.ids > context.spareIds) return undefined
   const full = capacityRejection(scope, operations, prepared?.commit, exceptions.isWorkerPush)
@@ -252,16 +267,19 @@ export function readTransactions(
       return { results: [], needsLog: true }
     if (stop !== undefined) return pipelineResult(applied, stop)
     const keyspace =
-      transaction.commands && new TransactionKeyspace(state, session, transaction, seed ^ budget, nowMs - state.timeMs)
+      transaction.commands &&
+      new TransactionKeyspace(state, session, transaction, STANDARD_BUDGET, seed ^ budget, nowMs - state.timeMs)
     const commands = keyspace && runCommands(keyspace, transaction)
     budget -= Math.ceil((keyspace?.units ?? 0) / UNITS_PER_ROUTING)
     if (commands instanceof Interruption)
       return commands.stop ? pipelineResult(applied, commands.stop) : { results: [], needsLog: true }
+    if (commands instanceof OverBudget && state.rules.hasLongAttempts) return { results: [], needsLog: true }
     const read = (operation: Operation) => {
       if (!isRead(operation)) return emptyPollResult(state, operation, now)!
       return (reads[operation.type] as (scope: ReadScope, operation: Operation) => Result)(scope, operation)
     }
-    applied.push({ results: inTurn(transaction.operations, read), commands })
+    const results = inTurn(transaction.operations, read)
+    applied.push({ results, commands: commands instanceof OverBudget ? rejected(commands) : commands })
   }
   return pipelineResult(applied)
 }

@@ -6,6 +6,7 @@
 import { FrameKind, viewOf } from '../../../wire/frame.ts'
 import { readPublishFrame } from '../../../wire/frames/publish.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
+import type { FailingScript } from '../../../wire/model/management/problems.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { type KeyForm, type ListEnd, type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
@@ -27,6 +28,8 @@ import type { Now } from './commands/polls.ts'
 import { othersOf } from './commands/streams.ts'
 import { residentBytes } from './directory.ts'
 import { isRequeue, pushedJobIdOf } from './frameworks/index.ts'
+import { entryStallMsMax, stallMsMaxOf } from './pipeline.ts'
+import { budgetOf } from './resident/budgets.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
 import type { DigestAt } from './resident/script-digest.ts'
@@ -233,6 +236,21 @@ export class RedisView {
       for (let i = 0; i < count; i++) elements.push({ index, position: position + i, count: 1 })
     }
     return queue.pushedAt === 'left' ? elements.reverse() : elements
+  }
+
+  /** The limits of a long attempt, and the longest that it may stall a node. */
+  get longAttemptLimits(): { totalUnits: number; bytes: number; stallMsMax: number } {
+    const { totalUnits, bytes } = budgetOf(this.#state, 'long')
+    return { totalUnits, bytes, stallMsMax: stallMsMaxOf(this.#state, 'long') }
+  }
+
+  /** The longest that applying this entry may take, if it has a long or reduced attempt. Otherwise 0. */
+  stallMsMax(entry: Uint8Array): number {
+    return entryStallMsMax(this.#state, entry)
+  }
+
+  failingScripts(wallMs: number): FailingScript[] {
+    return residentOf(this.#state).failingScripts.list(wallMs)
   }
 
   /** The stored scripts, with the calls and the work that have gone through the log. */

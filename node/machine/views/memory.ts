@@ -24,6 +24,11 @@ export class MemoryView extends View {
     return session !== undefined && memory.hasJustPopped(session.user, timeMs)
   }
 
+  /** The size of the heap that the node has reported, or 0. */
+  heapBytesOf(node: string): number {
+    return this.state.boots.get(node)?.heapBytes ?? 0
+  }
+
   get nodes(): ReadonlyMap<string, MemoryLevel> {
     return this.state.memory.nodes
   }

@@ -5,6 +5,7 @@ import process from 'node:process'
 import { describe, expect, it } from 'vitest'
 import { Meter } from '../../../node/keyspace/base/meter.ts'
 import { Engine } from '../../../node/keyspace/lua/engine.ts'
+import { MEMORY_BYTES } from '../../../node/keyspace/lua/limits.ts'
 import { buildSandbox } from '../../../node/keyspace/lua/sandbox.ts'
 import { Vm } from '../../../node/keyspace/lua/vm.ts'
 import { Random } from '../../support/random.ts'
@@ -62,7 +63,7 @@ describe('a script', () => {
   })
 
   it('leaves no byte in the memory, even if it is interrupted', () => {
-    const lua = new Vm()
+    const lua = new Vm(MEMORY_BYTES)
     buildSandbox(lua)
     const image = lua.memory.snapshot()
     const hashAfterReset = () => {

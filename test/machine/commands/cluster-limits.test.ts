@@ -37,7 +37,10 @@ function commit({ client }: Scene, i: number) {
 }
 
 /** For each limit of an amount: a call that uses more of it. */
-const uses: Record<Exclude<LimitName, 'transactionMs'>, (scene: Scene, i: number) => readonly Effect[]> = {
+const uses: Record<
+  Exclude<LimitName, 'transactionMs' | 'redisScriptUnits'>,
+  (scene: Scene, i: number) => readonly Effect[]
+> = {
   queues: ({ client }, i) => client.control({ type: 'declareQueue', queue: `q${i}` }),
   partitions: ({ declare }, i) => declare(`t${i}`),
   streamBindings: ({ client }, i) => client.control({ type: 'bindStream', stream: 's', pattern: `p${i}` }),

@@ -304,8 +304,8 @@ export const nodeRows: NodeRows = {
   memoryMeasured: (model, random) => {
     const raised = model.boots.find(({ node }) => model.alarmedNodes.has(node))
     return raised === undefined
-      ? { level: random.oneOf('high', 'none'), ...bootOf(model, random) }
-      : { level: 'none', node: raised.node, bootId: raised.bootId }
+      ? { level: random.oneOf('high', 'none'), heapBytes: random.oneOf(0, 2 ** 28, 2 ** 32), ...bootOf(model, random) }
+      : { level: 'none', heapBytes: 2 ** 30, node: raised.node, bootId: raised.bootId }
   },
   membersHeard: (model, random) => ({ members: drawHeard(model, random) }),
   topicsScanned: drawScan,

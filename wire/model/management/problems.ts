@@ -73,6 +73,26 @@ export interface FailingSchedule {
   readonly message: string
 }
 
+/** A Redis script or transaction that has repeatedly exceeded its limits on work or memory in the last five minutes. */
+export interface FailingScript {
+  /** The user who runs it. Empty for a client that is not logged in as a user. */
+  readonly user: string
+  /** The SHA-1 of the script. Without a script, it is `MULTI` or the name of the command. */
+  readonly script: string
+  /** The beginning of its first key, at its last failure. Empty if it declares no key. */
+  readonly key: string
+  /** How often it has failed. */
+  readonly failures: number
+  /** The limit that it has exceeded, and the remedy. */
+  readonly message: string
+}
+
+/** Says in a sentence what fails, and what to do about it. */
+export function failingScriptText({ user, script, key, failures, message }: FailingScript): string {
+  const details = `${user && ` of the user '${user}'`}${key && ` on the key '${key}'`}`
+  return `the Redis script ${script}${details} has failed ${failures} times: ${message}`
+}
+
 /** The result of `admin.problems`. */
 export interface Problems {
   /** Groups with a backlog and no progress, by the size of the backlog. */
@@ -87,6 +107,8 @@ export interface Problems {
   readonly limits: ProblemList<NearLimit>
   /** Schedules that cannot run, in the order of their creation. */
   readonly schedules: ProblemList<FailingSchedule>
+  /** Redis scripts that keep failing at a limit, by the number of failures. Absent in the answers of older nodes. */
+  readonly scripts?: ProblemList<FailingScript>
   /** During a memory alarm: the users, by their share of the memory. Absent otherwise. */
   readonly memory?: ProblemList<MemoryShare>
   /** For how long the node has watched the progress of queues and groups, milliseconds. No `stalledMs` exceeds it. */

@@ -1,6 +1,7 @@
 /** One attempt to apply a plan: on the replica if it changes nothing, and otherwise through the log. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
+import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
@@ -20,7 +21,10 @@ import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
 export interface Outcome {
   readonly applied: readonly Step[]
   readonly stopped?: Step | undefined
-  readonly stop?: ErrorReply | Extract<Stop, { unmet: number } | { resident: string } | { frozen: string }> | undefined
+  readonly stop?:
+    | ErrorReply
+    | Extract<Stop, { unmet: number } | { resident: string } | { frozen: string } | { long: true }>
+    | undefined
 }
 
 /** Plans and applies the requests, as one transaction if `watched` is given. `signal` cancels any retries. */
@@ -29,12 +33,13 @@ export async function attempt(
   plan: Planner,
   signal: AbortSignal,
   watched?: readonly Condition[],
+  kind: Attempt = 'short',
 ): Promise<Outcome> {
   await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
   const { steps, reads } = plan
   const { host } = plan.connection.services
   const { redis } = host
-  const writes = plan.hasRawWrites || (plan.writes && !redis.changeNothing(steps))
+  const writes = kind !== 'short' || plan.hasRawWrites || (plan.writes && !redis.changeNothing(steps))
   const isEmpty = steps.every(
     ({ operations, conditions, commands }) => operations.length + conditions.length + commands.length === 0,
   )
@@ -66,6 +71,7 @@ export async function attempt(
             raw,
             transactions,
             steps.flatMap((step) => step.messages),
+            kind,
           )
     const needsIds = stop !== undefined && ('needs' in stop || 'unloaded' in stop)
     if (needsIds && results.length === 0) {

@@ -1,7 +1,7 @@
 /** Builds the frame of a pipeline, and sends it through the log. */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
+import { type Attempt, encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
@@ -38,10 +38,12 @@ export async function sendPipeline(
   raw: RawClient,
   transactions: readonly RedisTransaction[],
   messages: readonly FrameMessage[] = [],
+  attempt: Attempt = 'short',
 ): Promise<PipelineResult> {
-  const frame = frameOf(transactions, messages)
+  const frame = frameOf(transactions, messages, attempt)
+  const stallMs = attempt === 'short' ? 0 : redis.longAttemptLimits.stallMsMax
   const result = await redis
-    .resultOf(raw.session, () => raw.sendPipeline(frame))
+    .resultOf(raw.session, () => raw.sendPipeline(frame, stallMs))
     .catch((thrown: unknown) => {
       if (thrown instanceof MeshError && thrown.outcome !== 'not-applied') throw new UnknownOutcome(thrown.message)
       throw thrown
@@ -50,7 +52,11 @@ export async function sendPipeline(
   return result
 }
 
-function frameOf(transactions: readonly RedisTransaction[], messages: readonly FrameMessage[]): PublishFrameBuilder {
+function frameOf(
+  transactions: readonly RedisTransaction[],
+  messages: readonly FrameMessage[],
+  attempt: Attempt,
+): PublishFrameBuilder {
   const items = transactions.map(({ operations, conditions, commands }) =>
     Math.max(operations.length, conditions?.length ?? 0, commands?.length ?? 0),
   )
@@ -60,7 +66,9 @@ function frameOf(transactions: readonly RedisTransaction[], messages: readonly F
     throw errorOf({ code: 'PayloadTooLarge', message: `a command or a transaction may have ${most}` })
   }
   const hasCommands = transactions.some(({ commands, contents }) => (commands ?? contents) !== undefined)
-  const builder = new PublishFrameBuilder(hasCommands ? encodeSection(transactions) : encodePipeline(transactions))
+  const builder = new PublishFrameBuilder(
+    hasCommands ? encodeSection(transactions, attempt) : encodePipeline(transactions),
+  )
   for (const { destination, message, key } of messages)
     builder.add(destination, message, key === undefined ? undefined : { key })
   if (messages.length === 0) builder.add('', new Uint8Array(0))

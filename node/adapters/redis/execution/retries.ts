@@ -4,16 +4,19 @@
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
+import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import { identityOf, type ScriptIdentity } from '../../../keyspace/script-identity.ts'
 import type { Connection, Plan, Request } from '../command.ts'
 import { planRange } from '../commands/stream-reads.ts'
 import { Conversions } from '../resident/conversions.ts'
 import { attempt, type Outcome } from './attempt.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
+import type { Ending } from './long-attempts.ts'
 import { Dependency, Planner, type Step } from './planner.ts'
 import { BecameResident, Reads } from './reads.ts'
 
@@ -36,6 +39,8 @@ type Reason =
   | { readonly type: 'dependency'; readonly name: string }
   /** A key is being moved into memory. */
   | { readonly type: 'frozen'; readonly name: string }
+  /** The transaction needs more work or memory than a short attempt has. */
+  | { readonly type: 'long'; readonly step: Step }
 
 /** The final outcome if the requests cannot be retried, and otherwise nothing. */
 type Preparation = Promise<Outcome | undefined>
@@ -51,6 +56,8 @@ export class Retries {
   #conversions: Conversions | undefined
   #releaseLock: (() => void) | undefined
   #overtaken = 0
+  /** Set once the transaction has exceeded a short attempt. */
+  #long: ScriptIdentity | undefined
 
   constructor(
     connection: Connection,
@@ -80,7 +87,7 @@ export class Retries {
         if (waiting !== undefined) await waiting
         host.redis.pins.begin(this.#raw.session)
         const plan = new Planner(this.#connection, this.#reads, this.#requests, kind, this.#conversions)
-        const result = await attempt(this.#raw, plan, this.#signal, this.#watched).then(
+        const result = await this.#attempt(plan).then(
           (outcome) => this.#reasonOf(outcome) ?? outcome,
           (thrown: unknown) => this.#resultOfThrown(thrown, plan),
         )
@@ -92,9 +99,17 @@ export class Retries {
     }
   }
 
+  #attempt(plan: Planner): Promise<Outcome> {
+    const send = (kind?: Attempt) => attempt(this.#raw, plan, this.#signal, this.#watched, kind)
+    if (this.#long === undefined) return send()
+    const { host, longAttempts } = this.#connection.services
+    return longAttempts.run(host.userOf(this.#raw.session) ?? '', this.#long, this.#signal, send, endingOf)
+  }
+
   #reasonOf({ applied, stopped, stop }: Outcome): Reason | undefined {
     if (applied.length > 0 || stop instanceof ErrorReply) return undefined
     if (stop === undefined) return { type: stopped === undefined ? 'rejectedTogether' : 'entryFull' }
+    if ('long' in stop) return { type: 'long', step: stopped! }
     if ('frozen' in stop) return { type: 'frozen', name: stop.frozen }
     if ('resident' in stop) return { type: 'resident', name: stop.resident, transaction: stopped?.transaction }
     const isWatched = stop.unmet < (this.#watched?.length ?? 0)
@@ -114,7 +129,8 @@ export class Retries {
     if (reason.type === 'conflict') return this.#afterConflict(reason.step, reason.condition, plan)
     if (this.#watched === undefined) this.#requests = this.#requests.slice(0, 1)
     try {
-      if (reason.type === 'frozen') await this.#converter.untilUnfrozen(reason.name)
+      if (reason.type === 'long') this.#long = identityOf(reason.step.commands)
+      else if (reason.type === 'frozen') await this.#converter.untilUnfrozen(reason.name)
       else if (reason.type === 'dependency') await this.#converter.force(reason.name)
       else if (reason.type === 'resident')
         await this.#converter.provide(reason.name, reason.transaction, plan.router.isStale)
@@ -153,6 +169,11 @@ export class Retries {
     if (stop instanceof ErrorReply) throw stop
     return applied.length === 0 ? [] : (await read!()).entries
   }
+}
+
+function endingOf({ applied: [step], stop }: Outcome): Ending {
+  if (step === undefined) return stop instanceof ErrorReply ? 'failed' : 'interrupted'
+  return step.commandResults?.rejection === undefined ? 'applied' : 'failed'
 }
 
 /** Returns the error reply for a rejection. Any other error is thrown again, and closes the connection. */

@@ -5,6 +5,7 @@ import type { MemoryShare } from '../../../../wire/model/management/memory.ts'
 import {
   type FailingQueue,
   type FailingSchedule,
+  type FailingScript,
   type NearLimit,
   type ProblemList,
   type Problems,
@@ -65,6 +66,8 @@ export function* findProblems(
     if (problem) schedules.add({ schedule: name, message: problem.message })
     yield
   }
+  const scripts = new Largest<FailingScript>(max, ({ failures }) => failures)
+  for (const script of machine.redis.failingScripts(wallMs)) scripts.add(script)
   const memory = machine.memory.level === 'none' ? undefined : new Largest<MemoryShare>(max, ({ bytes }) => bytes)
   if (memory !== undefined) for (const share of yield* machine.memory.shares()) memory.add(share)
   return {
@@ -75,6 +78,7 @@ export function* findProblems(
     deadLetters: dead.list(),
     limits: limits.list(),
     schedules: schedules.list(),
+    scripts: scripts.list(),
     watchedMs: progress.watchedMs,
   }
 }

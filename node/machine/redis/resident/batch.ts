@@ -12,8 +12,8 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Session } from '../../state/state.ts'
 import { accountForBatch, mayCommitAsBatch } from '../frameworks/index.ts'
 import { storeOf } from '../rules/key-names.ts'
+import { fixedBudget } from './budgets.ts'
 import { Commit } from './commit.ts'
-import { Interruption } from './drafts.ts'
 import { isShortOfRoom } from './reserves.ts'
 import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
 
@@ -40,14 +40,14 @@ export function applyBatch(
 ): CommandResults[] {
   const { state } = context
   if (storeOf(state) === undefined || state.memory.isRaised || isShortOfRoom(state, session.user)) return []
-  const keyspace = keyspaceFor(context, session, transactions[from]!)
+  const keyspace = keyspaceFor(context, session, transactions[from]!, fixedBudget(2 * BATCH_UNITS))
   const { drafts } = keyspace
-  keyspace.beginBatch(2 * BATCH_UNITS)
+  keyspace.beginBatch()
   const all: CommandResults[] = []
   let isDropped = false
   for (let i = from; !isDropped && keyspace.units < BATCH_UNITS && mayJoinBatch(transactions[i]); i++) {
     const results = runCommands(keyspace, transactions[i]!)
-    if (results instanceof Interruption || results.rejection !== undefined || drafts.shadowsKey) isDropped = true
+    if (!('replies' in results) || results.rejection !== undefined || drafts.shadowsKey) isDropped = true
     else all.push(results)
   }
   context.routing -= all.length + Math.floor(keyspace.units / UNITS_PER_ROUTING)

@@ -156,6 +156,7 @@ function finish(
     expiresMs,
     isChanged: true,
     isOwned: true,
+    measuredBytes: 0,
     wasList: value.type === 'list',
   }
   return commitDraft(context, session, draft, () => {

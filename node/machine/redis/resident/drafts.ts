@@ -50,6 +50,8 @@ export interface Draft {
   wasList: boolean
   /** Whether the running transaction has written a value. A batch has several transactions. */
   isWritten?: boolean
+  /** What the draft has added to `addedBytes`. 0 if it was used since the last measurement. */
+  measuredBytes: number
 }
 
 export class Drafts {
@@ -62,6 +64,8 @@ export class Drafts {
   shadowsKey = false
   /** The keys that the running transaction has written, with their prior size and length, to detect growth and pops. */
   readonly #written: { draft: Draft; bytes: number; length: number }[] = []
+  readonly #unmeasured: Draft[] = []
+  #measuredBytes = 0
   readonly #state: State
   /** The values that the adapter has read from the log and sent with the transaction, by key version. */
   readonly #contents: ReadonlyMap<string, KeyContent> | undefined
@@ -79,27 +83,40 @@ export class Drafts {
     this.#excluded = new Set([...operations.flatMap(namesOf), ...predicted])
   }
 
-  /** The estimated memory that the changes add. This visits all drafts. */
+  /** The estimated memory that the changes add. This visits the drafts that were used since the last call. */
   addedBytes(): number {
-    let bytes = 0
-    for (const { name, row, value } of this.byName.values()) {
+    for (const draft of this.#unmeasured.splice(0)) {
+      const { name, row, value } = draft
       // A changed collection shares most of its memory with the committed one, and a changed string does not.
       const isCopy = typeof value === 'string' && value !== row?.value
       const growth = heapOf(name, value) - (isCopy ? 0 : heapOf(name, row?.value))
       // A key that was only read or deleted still has a draft, and nothing is freed before the commit.
-      bytes += Math.max(growth, DRAFT_BYTES + name.length)
+      draft.measuredBytes = this.byName.get(name) === draft ? Math.max(growth, DRAFT_BYTES + name.length) : 0
+      this.#measuredBytes += draft.measuredBytes
     }
-    return bytes
+    return this.#measuredBytes
+  }
+
+  /** Forgets the draft of a key that was only looked up. */
+  dropIfUnchanged(name: string): void {
+    const { isChanged, isWritten } = this.byName.get(name)!
+    if (!isChanged && !isWritten) this.byName.delete(name)
   }
 
   /** Returns the transaction's working copy of a key. A collection that was emptied has no value. */
   get(name: string, meter: Meter): Draft {
     const known = this.byName.get(name)
-    if (known !== undefined) return dropIfEmpty(known)
+    if (known !== undefined) {
+      if (known.measuredBytes > 0) this.#unmeasured.push(known)
+      this.#measuredBytes -= known.measuredBytes
+      known.measuredBytes = 0
+      return dropIfEmpty(known)
+    }
     meter.charge(ELEMENT_UNITS)
     if (this.#excluded?.has(name)) throw new Interruption({ resident: name })
     const draft = this.#load(name)
     this.byName.set(name, draft)
+    this.#unmeasured.push(draft)
     const { value, expiresMs } = draft
     // Expired values already load as missing. For an expired queue or stream, the adapter must await its deletion.
     if (this.#isDue(expiresMs, this.#state.timeMs)) throw new Interruption({ frozen: name })
@@ -158,6 +175,7 @@ export class Drafts {
       isOwned: false,
       wasList: typeof value === 'object' && value.type === 'list',
       isWritten: false,
+      measuredBytes: 0,
     }
   }
 

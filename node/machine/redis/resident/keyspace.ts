@@ -14,6 +14,7 @@ import {
   COMMAND_UNITS_MAX,
   ELEMENT_UNITS,
   Meter,
+  OverBudget,
   STEP_UNITS,
 } from '../../../keyspace/base/meter.ts'
 import { channelOf, keyOf, namePrefixOf } from '../../../keyspace/base/names.ts'
@@ -32,6 +33,7 @@ import { deny, may } from '../../routing/authorize.ts'
 import type { Session, State } from '../../state/state.ts'
 import { describe, isSharedName } from '../commands/keys.ts'
 import { objectAt } from '../rules/key-names.ts'
+import type { Budget } from './budgets.ts'
 import { checkedName, type Draft, Drafts, Interruption, isPresent } from './drafts.ts'
 import { keyCount, namesWithPrefix, scanKeys } from './key-scan.ts'
 import { hashReply } from './script-digest.ts'
@@ -39,27 +41,13 @@ import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
 import { residentOf } from './state.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** The most work of a whole MULTI, or of a script that keeps writing. Each command also has the limit of a single command. */
-const MULTI_UNITS_MAX = 5 * COMMAND_UNITS_MAX
-/**
- * A MULTI or script ends when its drafts have added this much memory. The cluster's limits apply only at the commit, and a few
- * short commands such as SETRANGE could fill the heap of every node before that.
- */
-const MULTI_BYTES_MAX = 64 * 1024 * 1024
 /** The work between two checks of that memory. */
 const MEMORY_CHECK_UNITS = COMMAND_UNITS_MAX / 10
 /** The cost of finding and calling a command. */
 const CALL_UNITS = 100
-/** The cost of committing one changed key. */
-const ROW_UNITS = 150
 const PUBLISH_UNITS = 1_000
-
-function exceeded(limit: string): Abort {
-  return new Abort(
-    'LimitExceeded',
-    `the script or transaction has exceeded the limit of ${limit}, and has changed nothing`,
-  )
-}
+/** The memory of a published message besides its text, until it is sent. Only a long attempt can publish enough to matter. */
+const PUBLICATION_BYTES = 500
 
 /** Aborts a transaction for a missing permission. */
 export class Denial extends Abort {
@@ -74,10 +62,11 @@ export class Denial extends Abort {
 export class TransactionKeyspace implements Keyspace {
   readonly nowMs: number
   readonly drafts: Drafts
-  meter = new Meter()
+  readonly meter: Meter
   published: Publication[] | undefined
   readonly #state: State
   readonly #session: Session
+  readonly #budget: Budget
   readonly #isReplica: boolean
   #seed: number
   #earlierUnits = 0
@@ -98,7 +87,16 @@ export class TransactionKeyspace implements Keyspace {
   #lastName = ''
 
   /** `aheadMs` is given for a read on a replica, and says how far the node's clock is ahead of machine time. */
-  constructor(state: State, session: Session, transaction: RedisTransaction, seed: number, aheadMs?: number) {
+  constructor(
+    state: State,
+    session: Session,
+    transaction: RedisTransaction,
+    budget: Budget,
+    seed: number,
+    aheadMs?: number,
+  ) {
+    this.#budget = budget
+    this.meter = new Meter(budget.stepUnits)
     this.#state = state
     this.#session = session
     this.#seed = seed
@@ -117,17 +115,20 @@ export class TransactionKeyspace implements Keyspace {
     return this.#scriptRuns.length > 0
   }
 
-  /** Prepares for several transactions (batch.ts), with a lower limit on the work of each command and of all commands. */
-  beginBatch(units: number): void {
+  get scriptBytes(): number {
+    return this.#budget.bytes
+  }
+
+  /** Prepares for several transactions (batch.ts). */
+  beginBatch(): void {
     this.#isBatch = true
-    this.meter = new Meter(units)
   }
 
   /** Runs a client's command. Throws `Abort` or `Interruption` if the transaction must be undone. */
   run(raw: RawCommand): Reply {
     this.#earlierUnits += this.meter.used
     this.meter.used = 0
-    this.#renewBudget()
+    this.#beginStep()
     this.#command = raw
     this.#lastKey = undefined
     const { args, isResp3 } = raw
@@ -144,16 +145,16 @@ export class TransactionKeyspace implements Keyspace {
     }
   }
 
-  /** Gives the next command a full budget. Throws `Abort` if the transaction has exceeded its total work or memory. */
-  #renewBudget(): void {
+  /** Gives the next step a full budget. Throws `OverBudget` if the transaction has exceeded its total work or memory. */
+  #beginStep(): void {
+    const { totalUnits, bytes } = this.#budget
     const units = this.#earlierUnits + this.meter.used
-    const unitsMax = this.#isBatch ? this.meter.limit : MULTI_UNITS_MAX
-    if (units > unitsMax) throw exceeded(`${unitsMax} work units`)
+    if (units > totalUnits) throw new OverBudget('total work', 'script or transaction', `${totalUnits} work units`)
     this.meter.renew()
     if (units < this.#nextMemoryCheck) return
     this.#nextMemoryCheck = units + MEMORY_CHECK_UNITS
-    if (Math.max(this.drafts.addedBytes(), this.#writtenBytes) + this.#outputBytes > MULTI_BYTES_MAX)
-      throw exceeded(`${MULTI_BYTES_MAX} bytes of new values and replies`)
+    if (Math.max(this.drafts.addedBytes(), this.#writtenBytes) + this.#outputBytes > bytes)
+      throw new OverBudget('memory', 'script or transaction', `${bytes} bytes of new values and replies`)
   }
 
   call(args: readonly string[], isResp3: boolean, isReadOnly: boolean): Reply {
@@ -162,12 +163,12 @@ export class TransactionKeyspace implements Keyspace {
     if (!hasArity(args, command.arity)) return error('Wrong number of args calling Redis command from script')
     if (command.isClientOnly) return error('This Redis command is not allowed from script')
     if (isReadOnly && command.writes) return error('Write commands are not allowed from read-only scripts.')
-    if (command.writes) {
-      this.#writesHash = hashReply(this.#writesHash, args)
-      // Frameworks requeue or delete a whole backlog in one script, so a script that writes gets the limits of a MULTI.
-      if (!this.#isBatch) this.#renewBudget()
-    }
-    return this.#execute(command, args, isResp3)
+    if (command.writes) this.#writesHash = hashReply(this.#writesHash, args)
+    const { steps } = this.#budget
+    if (steps === 'commands' || (steps === 'writes' && command.writes)) this.#beginStep()
+    const reply = this.#execute(command, args, isResp3)
+    if (steps === 'commands') this.#beginStep()
+    return reply
   }
 
   #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean): Reply {
@@ -229,7 +230,7 @@ export class TransactionKeyspace implements Keyspace {
 
   #change(draft: Draft): void {
     if (draft.logged === 'list' || draft.logged === 'stream') throw new Interruption({ resident: draft.name })
-    if (!draft.isChanged) this.meter.charge(ROW_UNITS)
+    if (!draft.isChanged) this.meter.charge(this.#budget.rowUnits)
     draft.isChanged = true
   }
 
@@ -343,6 +344,8 @@ export class TransactionKeyspace implements Keyspace {
   delete(key: string): boolean {
     const existed = this.exists(key)
     this.expire(key, Number.NEGATIVE_INFINITY)
+    // Scripts delete many keys that rarely exist. Their drafts would take most of a long attempt's memory.
+    if (!existed && this.#budget.steps === 'commands') this.drafts.dropIfUnchanged(this.#nameOf(key))
     return existed
   }
 
@@ -390,7 +393,7 @@ export class TransactionKeyspace implements Keyspace {
     }
     const topic = channelOf(bytesOfLatin1(channel))
     this.#require('publish', topic)
-    this.#outputBytes += message.length
+    this.#outputBytes += message.length + (this.#budget.steps === 'commands' ? PUBLICATION_BYTES + topic.length : 0)
     this.published ??= []
     this.published.push({ topic, message, isSharded })
   }

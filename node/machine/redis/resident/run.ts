@@ -1,10 +1,14 @@
 /** Runs the raw commands of a transaction, in a log entry or on a replica. */
+import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults, Stop } from '../../../../wire/redis/results.ts'
-import { Abort, COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { Abort, COMMAND_UNITS_MAX, OverBudget } from '../../../keyspace/base/meter.ts'
+import { engine } from '../../../keyspace/lua/engine.ts'
+import { identityOf } from '../../../keyspace/script-identity.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../../base/constants.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
-import type { Session } from '../../state/state.ts'
+import type { Session, State } from '../../state/state.ts'
+import { type Budget, budgetOf } from './budgets.ts'
 import { Commit } from './commit.ts'
 import { Interruption } from './drafts.ts'
 import { Denial, TransactionKeyspace } from './keyspace.ts'
@@ -22,28 +26,52 @@ export interface Prepared {
   readonly commit?: Commit
 }
 
+/** The flags of a pipeline's frame. */
+export interface PipelineFlags {
+  readonly isDiskFull: boolean
+  readonly attempt: Attempt
+}
+
 export function keyspaceFor(
   { state, index, routing }: ApplyContext,
   session: Session,
   transaction: RedisTransaction,
+  budget: Budget,
 ): TransactionKeyspace {
   // Seed random commands from the log index and the remaining budget: equal on all replicas, new in each transaction.
-  return new TransactionKeyspace(state, session, transaction, Math.imul(index, 0x1000193) ^ routing)
+  return new TransactionKeyspace(state, session, transaction, budget, Math.imul(index, 0x1000193) ^ routing)
 }
 
 export function prepareCommands(
   context: ApplyContext,
   session: Session,
   transaction: RedisTransaction,
-  isDiskFull: boolean,
+  { isDiskFull, attempt }: PipelineFlags,
 ): Prepared | Stop {
   const { state } = context
-  const keyspace = keyspaceFor(context, session, transaction)
+  const budget = budgetOf(state, attempt)
+  const keyspace = keyspaceFor(context, session, transaction, budget)
   const results = runCommands(keyspace, transaction)
+  if (attempt !== 'short') engine.release()
   keyspace.recordScripts()
   context.routing -= 1 + Math.floor(keyspace.units / UNITS_PER_ROUTING)
   if (keyspace.units >= EXPENSIVE_UNITS) residentOf(state).expensiveUntilMs = state.timeMs + EXPENSIVE_MS
   if (results instanceof Interruption) return results.stop!
+  if (results instanceof OverBudget) {
+    if (!state.rules.hasLongAttempts) return { results: rejected(results) }
+    if (attempt === 'short') return { long: true }
+    const message = `${results.message}; ${remedyFor(state, results, attempt, budget)}`
+    residentOf(state).failingScripts.recordFailure(
+      session.user,
+      identityOf(transaction.commands!),
+      attempt,
+      message,
+      state.wallMs,
+    )
+    return { results: rejected({ code: results.code, message }) }
+  }
+  if (attempt !== 'short')
+    residentOf(state).failingScripts.recordSuccess(session.user, identityOf(transaction.commands!))
   if (results.rejection !== undefined) return { results }
   const commit = new Commit(context, session.user, keyspace.drafts.byName.values(), keyspace.hasRunScript, transaction)
   const rejection = commit.rejection(isDiskFull)
@@ -52,22 +80,40 @@ export function prepareCommands(
   return rejection === undefined ? { results, commit } : { results: { replies: [], values: commit.values, rejection } }
 }
 
+function remedyFor(
+  state: State,
+  { resource }: OverBudget,
+  attempt: Attempt,
+  { totalUnits, stepUnits }: Budget,
+): string {
+  if (attempt === 'reduced')
+    return 'the full limits are withheld for a while, since a script of this user has exceeded them'
+  const split = 'let it do less at once'
+  if (resource === 'total work' || (resource === 'work of a step' && stepUnits === totalUnits))
+    return `${split}, or raise the limit with 'meshmq limit set redisScriptUnits'`
+  return `${split}, or ${state.memory.isRaised ? 'end the memory alarm' : 'give the nodes larger heaps'}`
+}
+
 export function runCommands(
   keyspace: TransactionKeyspace,
   { commands = [] }: RedisTransaction,
-): CommandResults | Interruption {
+): CommandResults | Interruption | OverBudget {
   try {
     keyspace.published = undefined
     const replies = commands.map((command) => keyspace.run(command))
     return { replies, values: keyspace.drafts.endTransaction(), published: keyspace.published, wakes: false }
   } catch (thrown) {
-    if (thrown instanceof Interruption) return thrown
+    if (thrown instanceof Interruption || thrown instanceof OverBudget) return thrown
     if (!(thrown instanceof Abort)) throw thrown
-    const { code, message } = thrown
-    return {
-      replies: [],
-      values: 0,
-      rejection: { code, message, subject: thrown instanceof Denial ? thrown.subject : undefined },
-    }
+    return rejected(thrown)
+  }
+}
+
+export function rejected(cause: Pick<Abort, 'code' | 'message'>): CommandResults {
+  const { code, message } = cause
+  return {
+    replies: [],
+    values: 0,
+    rejection: { code, message, subject: cause instanceof Denial ? cause.subject : undefined },
   }
 }

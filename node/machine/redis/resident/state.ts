@@ -1,6 +1,7 @@
 /** The state that resident keys need besides their rows: the stored scripts, and the conversions in progress. */
 import type { Values } from '../../../keyspace/values/value.ts'
 import { type State, timerFor } from '../../state/state.ts'
+import { FailingScripts } from './failing-scripts.ts'
 import { ScriptDigest } from './script-digest.ts'
 import { ScriptStore } from './script-store.ts'
 
@@ -21,6 +22,7 @@ export class ResidentState {
   readonly scriptDigest = new ScriptDigest()
   /** The work of the scripts that this node has run since it loaded its checkpoint. It is not replicated. */
   localScriptUnits = 0
+  readonly failingScripts = new FailingScripts()
   /** The queues and streams that are being copied into memory, by name. */
   readonly conversions = new Map<string, Conversion>()
   /** Fires when the first of the conversions stalls. */

@@ -15,6 +15,11 @@ export class BootState {
   /** True if the leader has lost contact with this run of the node, and no session has been attached to it since. */
   lost = false
   /**
+   * The size of the node's heap, which bounds the memory of long Redis scripts. 0 if the node is no voter, or has not
+   * reported it. A new boot keeps the size of the previous one until it reports its own.
+   */
+  heapBytes = 0
+  /**
    * Attachments to this boot (run of a node) are invalid if their epoch is below this value. So one step can invalidate
    * all attachments, although the sessions are only detached later, as deferred work.
    */

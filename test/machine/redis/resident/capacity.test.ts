@@ -1,6 +1,6 @@
 /** When memory or disks are full, producers are refused and workers can still drain. */
 import { expect, it } from 'vitest'
-import { DISK_FULL_AT } from '../../../../wire/frames/pipeline.ts'
+import { FLAGS_AT } from '../../../../wire/frames/pipeline.ts'
 import { encodeFrame } from '../../support/frames.ts'
 import { World } from '../../support/world.ts'
 import { pipelineResultOf } from '../client.ts'
@@ -437,7 +437,7 @@ it('While the disks are full, scripts that only add are refused, and those that 
   const { world, run, read, frameOf } = residentScene()
   const runMarked = (command: Command) => {
     const frame = frameOf(multi(command))
-    frame.pipeline![DISK_FULL_AT] = 1
+    frame.pipeline![FLAGS_AT] = 1
     return outcomeOf(pipelineResultOf(world.apply(frame))!)
   }
   run(JOBS, 'XADD events 1 f 1', 'SET lock token', `ZADD retry 1 ${JOB}`)

@@ -1,6 +1,7 @@
 /** A machine with short forms for raw Redis commands, scripts and conversions. */
 import { ErrorReply, Status } from '../../../../node/keyspace/base/replies.ts'
 import { residentBytes } from '../../../../node/machine/redis/directory.ts'
+import { ATTEMPT_FLAGS, type Attempt, FLAGS_AT } from '../../../../wire/frames/pipeline.ts'
 import type { LimitName } from '../../../../wire/model/cluster-limits.ts'
 import type { QuotaChanges } from '../../../../wire/model/quotas.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
@@ -29,11 +30,21 @@ export function residentScene(given?: World, version?: number) {
     }
     const pipeline = (...transactions: RedisTransaction[]) => pipelineResultOf(world.apply(frameOf(...transactions)))!
     const send = (transaction: RedisTransaction) => outcomeOf(pipeline(transaction))
+    const attempt = (kind: Attempt, ...commands: Command[]) => {
+      const frame = frameOf(multi(...commands))
+      frame.pipeline![FLAGS_AT] = ATTEMPT_FLAGS[kind]
+      return outcomeOf(pipelineResultOf(world.apply(frame))!)
+    }
     return {
       frameOf,
       pipeline,
       send,
-      run: (...commands: Command[]) => send(multi(...commands)),
+      /** As the adapter does, follows a short attempt with a long one if that is needed. */
+      run(...commands: Command[]) {
+        const result = pipeline(multi(...commands))
+        return result.stop !== undefined && 'long' in result.stop ? attempt('long', ...commands) : outcomeOf(result)
+      },
+      attempt,
       /** Reads without a log entry, at the world's present time. */
       read: (...commands: Command[]) =>
         outcomeOf(machine.redis.read(sender.session, [multi(...commands)], world.timeMs + WALL_AHEAD_MS)!),

@@ -1,0 +1,111 @@
+/** The backoff between long attempts, and long scripts through real nodes. */
+import { expect, it } from 'vitest'
+import { type Ending, LongAttempts } from '../../../node/adapters/redis/execution/long-attempts.ts'
+import { runCli } from '../../cli/run-cli.ts'
+import { get } from '../../support/admin.ts'
+import { eventually } from '../../support/eventually.ts'
+import { errorOf, newKey, redisAt, repliesOf, useCluster } from './cluster.ts'
+
+/** Each timer of this clock is due at once, and advances the time. */
+function backoffScene() {
+  let nowMs = 1
+  const setTimer = (ms: number, onDue: () => void) => {
+    nowMs += ms
+    queueMicrotask(onDue)
+    return () => {}
+  }
+  const redis = { longAttemptLimits: { totalUnits: 1e9, bytes: 1, stallMsMax: 0 } }
+  const attempts = new LongAttempts(redis, { now: () => nowMs, setTimer, defer: queueMicrotask })
+  /** Resolves with the kind of the attempt, and the seconds that it has waited. */
+  const run = async (user: string, key: string, seconds: number, ending: Ending | Error) => {
+    const [calledMs, got] = [nowMs, [] as unknown[]]
+    const send = async (attempt: string) => {
+      got.push(attempt, (nowMs - calledMs) / 1_000)
+      nowMs += 1_000 * seconds
+      if (ending instanceof Error) throw ending
+      return ending
+    }
+    await attempts.run(user, { script: 'sha', key }, new AbortController().signal, send, (each) => each).catch(() => {})
+    return got
+  }
+  return { redis, run, advance: (seconds: number) => (nowMs += 1_000 * seconds) }
+}
+
+it.for(['failed', new Error('no outcome')] as const)(
+  'After a long attempt has %s, its script backs off',
+  async (ending) => {
+    const { run, advance } = backoffScene()
+    expect(await run('ann', 'a', 1, ending)).toEqual(['long', 0])
+    expect([await run('bob', 'a', 0, 'applied'), await run('ann', 'b', 0, 'applied')]).toEqual([
+      ['long', 0],
+      ['reduced', 0],
+    ])
+    expect([await run('ann', 'a', 0.5, 'failed'), await run('ann', 'a', 0, 'applied')]).toEqual([
+      ['reduced', 10],
+      ['reduced', 5],
+    ])
+    expect(await run('ann', 'b', 0, 'applied')).toEqual(['long', 0])
+    advance(45)
+    expect(await run('ann', 'a', 1, 'failed')).toEqual(['long', 0])
+    advance(119)
+    expect(await run('ann', 'a', 0, 'applied')).toEqual(['reduced', 0])
+  },
+)
+
+it('A script with another key at each call backs off too, until the limit is raised', async () => {
+  const { run, redis } = backoffScene()
+  await run('ann', 'a', 10, 'failed')
+  expect([await run('ann', 'b', 1, 'failed'), await run('ann', 'c', 1, 'failed')]).toEqual([
+    ['reduced', 0],
+    ['reduced', 10],
+  ])
+  redis.longAttemptLimits = { ...redis.longAttemptLimits, totalUnits: 2e9 }
+  expect(await run('ann', 'a', 1, 'interrupted')).toEqual(['long', 0])
+  expect(await run('ann', 'a', 1, 'applied')).toEqual(['long', 2])
+})
+
+const mesh = useCluster(3)
+const COSTLY = "for i = 1, 12 do for j = 1, 12000000 do end redis.call('GET', KEYS[1]) end"
+
+it('A long script keeps its place in a pipeline and in a transaction, and its large reply is whole', async () => {
+  const [redis, key] = [redisAt(mesh(), 'n2'), newKey()]
+  const append = "for i = 1, 6000000 do end return redis.call('APPEND', KEYS[1], 'b')"
+  expect(repliesOf(await redis.pipeline().append(key, 'a').eval(append, 1, key).append(key, 'c').exec())).toEqual([
+    1, 2, 3,
+  ])
+  await redis.watch(key)
+  expect(repliesOf(await redis.multi().eval(append, 1, key).get(key).exec())).toEqual([4, 'abcb'])
+  const numbers = await redis.eval('local all = {} for i = 1, 200000 do all[i] = i end return all', 0)
+  expect(numbers).toEqual(Array.from({ length: 200_000 }, (_, i) => i + 1))
+})
+
+it('A lock loses none of its time during a long script', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const startMs = performance.now()
+  await redis.set(key, 'token', 'PX', 600_000)
+  await redis.eval(COSTLY, 1, key)
+  const usedMs = 600_000 - (await redis.pttl(key))
+  expect(usedMs).toBeLessThan(performance.now() - startMs - 100)
+})
+
+it('A script that keeps failing shows in the health check, the problems and the metrics, until the limit is raised', async () => {
+  const [redis, { admin }] = [redisAt(mesh(), 'n3'), await mesh().client('n1')]
+  await admin.setLimit('redisScriptUnits', 1_000_000)
+  const run = () => redis.eval('for i = 1, 2000000 do end return 1', 1, 'reports')
+  expect([await errorOf(run()), await errorOf(run())]).toEqual([
+    expect.stringMatching(/^OOM .*meshmq limit set redisScriptUnits/),
+    expect.stringMatching(/^OOM .*withheld/),
+  ])
+  const rows = await eventually(async () => (await admin.problems()).scripts!.rows[0])
+  expect(rows).toMatchObject({ key: 'reports', failures: 2, message: expect.stringContaining('redisScriptUnits') })
+  expect(await (await get(mesh().url('n1'), '/metrics')).text()).toMatch(
+    /^meshmq_redis_script_failures\{.*key="reports".*\} 2$/m,
+  )
+  const { code, stdout } = await runCli(['check', 'health', '--server', mesh().url('n1')])
+  expect([code, stdout]).toEqual([
+    1,
+    expect.stringMatching(/on the key 'reports' has failed 2 times: .*redisScriptUnits/),
+  ])
+  await admin.setLimit('redisScriptUnits', null)
+  expect(await run()).toBe(1)
+})
