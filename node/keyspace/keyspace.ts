@@ -24,6 +24,8 @@ export interface Keyspace {
    * type.
    */
   lengthOf(key: string, type: 'list' | 'stream'): number
+  /** Estimates the bytes that the key needs in memory or on disk, without reading it. Undefined if it is missing. */
+  sizeOf(key: string): number | undefined
   /** The Unix time at which the key expires: Infinity without a TTL, and undefined if the key is missing. */
   expiryOf(key: string): number | undefined
   /** Returns the key's value, which the caller must not change. Throws WRONGTYPE for another type. */

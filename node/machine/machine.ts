@@ -12,6 +12,7 @@ import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import { recordEntry, type TermSpan } from '../../wire/model/links/term-history.ts'
 import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
+import type { KeyWatcher } from '../../wire/redis/results.ts'
 import { continueWork } from './apply/deferred-work.ts'
 import { isExpensiveEntry } from './apply/expensive-entries.ts'
 import { applyFrame } from './apply/frame.ts'
@@ -259,6 +260,10 @@ export class Machine {
     this.#state.onReady = onReady
   }
 
+  watchKeys(watcher: KeyWatcher | undefined): void {
+    this.#state.keyWatcher = watcher
+  }
+
   /**
    * Returns a generator that copies the definitions, one object at a time, for a dry run of the session's commands.
    * Undefined if the session has ended.
@@ -305,7 +310,9 @@ export class Machine {
    */
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
-    this.#state = Object.assign(restored.take(), { onReady: this.#state.onReady })
+    const { onReady, keyWatcher } = this.#state
+    this.#state = Object.assign(restored.take(), { onReady, keyWatcher })
+    keyWatcher?.missed()
     this.#lastStep = undefined
   }
 

@@ -146,6 +146,7 @@ const formsByType: Record<string, Record<string, string>> = {
     EXPIREAT: `key time ${WHEN} [XX]`,
     PEXPIREAT: `key timeMs ${WHEN}`,
     'RENAME RENAMENX': 'key key',
+    MEMORY: 'USAGE key [SAMPLES 5]',
     COPY: 'key key [REPLACE]',
     KEYS: 'pattern',
     SCAN: `${PAGE} [TYPE (STRING|HASH|ZSET)]`,

@@ -10,6 +10,7 @@ import {
   type Collection,
   type CollectionType,
   emptyValue,
+  heapBytesOf,
   typeOf,
   type Value,
   type Values,
@@ -109,6 +110,11 @@ export class MemoryKeyspace implements Keyspace {
 
   lengthOf(key: string, type: 'list' | 'stream'): number {
     return (this.#row(key, type)?.value as Collection | undefined)?.size ?? 0
+  }
+
+  sizeOf(key: string): number | undefined {
+    const value = this.readAny(key)
+    return value === undefined ? undefined : heapBytesOf(value)
   }
 
   expiryOf(key: string): number | undefined {

@@ -261,3 +261,13 @@ export interface PipelineResult {
    */
   readonly needsLog?: boolean | undefined
 }
+
+/** Why a key no longer exists. These are the names of Redis's keyspace notifications. */
+export type KeyEvent = 'expired' | 'del'
+
+/** Is called while the state machine applies an entry or loads a checkpoint, so it must only note what has happened. */
+export interface KeyWatcher {
+  removed(name: string, event: KeyEvent): void
+  /** The replica has skipped entries by installing a checkpoint. */
+  missed(): void
+}

@@ -12,8 +12,10 @@ import { LongAttempts } from './execution/long-attempts.ts'
 import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
+import { KeyEvents } from './pubsub/key-events.ts'
 import { NODE_REQUEST_BYTES_MAX } from './request-queue.ts'
 import { NODE_BACKLOG_BYTES_MAX } from './socket.ts'
+import { Statistics } from './statistics.ts'
 
 const LOG_INTERVAL_MS = 1_000
 /** Each node numbers its connections in a range of its own, so that CLIENT LIST shows no id twice. */
@@ -21,12 +23,16 @@ const IDS_PER_NODE = 1e12
 
 export function createHandler(host: AdapterHost): ProtocolHandler {
   const connections = new Set<RedisConnection>()
+  const stop = new AbortController()
   const services: Services = {
     host,
     commands,
     connections,
     requestBudget: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
     startedMs: Date.now(),
+    stopping: stop.signal,
+    statistics: new Statistics(),
+    keyEvents: new KeyEvents(host.redis),
     waiters: new Waiters(host.redis),
     locks: new KeyLocks(),
     longAttempts: new LongAttempts(host.redis, systemClock),
@@ -41,12 +47,16 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
   return {
     serve(socket: Socket): void {
       const connection = new RedisConnection(socket, services, ++lastId, backlogs)
+      services.statistics.connections++
       connections.add(connection)
       void connection.ended.then(() => connections.delete(connection))
     },
-    encodeRejection: ({ reason, message }: ConnectionRejection) =>
-      `-ERR ${reason === 'connection-limit' ? 'max number of clients reached: ' : ''}${message}\r\n`,
+    encodeRejection({ reason, message }: ConnectionRejection): string {
+      services.statistics.rejectedConnections++
+      return `-${reason === 'connection-limit' ? 'LOADING max number of clients reached:' : 'REFUSED'} ${message}\r\n`
+    },
     async drain(graceMs: number): Promise<void> {
+      stop.abort()
       await Promise.all([...connections].map((connection) => connection.shutDown(graceMs)))
     },
   }

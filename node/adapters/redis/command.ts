@@ -17,7 +17,9 @@ import type { Current, Reads } from './execution/reads.ts'
 import type { SharedPipelines } from './execution/shared-pipelines.ts'
 import type { Blocked, Waiters } from './execution/waiters.ts'
 import type { ConnectionLogin } from './login.ts'
+import type { KeyEvents } from './pubsub/key-events.ts'
 import type { Subscriptions } from './pubsub/subscriptions.ts'
+import type { Statistics } from './statistics.ts'
 
 /** What all connections of a node share. */
 export interface Services {
@@ -28,6 +30,10 @@ export interface Services {
   /** The memory budget for the parsed requests of all connections. */
   readonly requestBudget: MemoryBudget
   readonly startedMs: number
+  /** Is aborted when the node begins to stop. */
+  readonly stopping: AbortSignal
+  readonly statistics: Statistics
+  readonly keyEvents: KeyEvents
   readonly waiters: Waiters
   readonly locks: KeyLocks
   readonly longAttempts: LongAttempts
@@ -58,6 +64,8 @@ export interface Connection {
   client(): Promise<RawClient>
   /** Closes the connection after the reply to the current command. */
   quit(): void
+  /** Closes the socket at once, unless it is closed. The client then gets no further reply, and no request is started. */
+  hangUp(reason: string): void
 }
 
 export interface QueuedCommands {
@@ -194,6 +202,8 @@ export interface PlannedCommand extends CommandInfo {
   readonly mayShare?: (args: Args) => boolean
   /** True if the command works only on in-memory (resident) keys. A key in the log is first moved into memory. */
   readonly isResidentOnly?: true
+  /** True for a pop whose elements are pushed back if its client has gone (execution/lost-pops.ts). */
+  readonly isPop?: boolean
   /** For SET and its variants: which argument is the value. The value's size decides whether it is kept in memory. */
   readonly valueAt?: number
   /** For a multi-key command such as DEL that was split into one command per key: merges their replies. */

@@ -10,15 +10,16 @@ import type { Condition } from '../../../wire/redis/operations.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import { hasArity, word } from '../../keyspace/base/arguments.ts'
-import { error, errorOf, noLogin, wrongArity } from '../../keyspace/base/errors.ts'
+import { error, errorOf, noLogin, refusal, wrongArity } from '../../keyspace/base/errors.ts'
 import { ErrorReply, type Reply } from '../../keyspace/base/replies.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { BudgetShare } from '../shared/request-budget.ts'
 import { ClientDetails } from './client-details.ts'
-import { type DeferredArguments, ProtocolError } from './codec/reader.ts'
+import { type DeferredArguments, ProtocolError, RequestTooLarge } from './codec/reader.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
-import { enqueue } from './commands/transactions.ts'
+import { enqueue, QUEUED } from './commands/transactions.ts'
+import { execAbort } from './execution/answers.ts'
 import { Executor } from './execution/executor.ts'
 import { UnknownOutcome } from './execution/frames.ts'
 import type { SharedListener } from './execution/shared-pipelines.ts'
@@ -43,6 +44,11 @@ const ARRIVAL_MS = 60_000
 const SUBSCRIBER_BYTES_MAX = 32 * 1024 * 1024
 /** The only commands that a subscriber may send in RESP2. Replies to others could be mistaken for Pub/Sub messages. */
 const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
+/**
+ * A client that has closed its socket looks like one that has only finished sending, as `nc` does. The latter closes its
+ * side right after its last request. A client that does so this much later no longer waits for replies.
+ */
+const GIVE_UP_MS = 250
 const KEEP_ALIVE_MS = 300_000
 /**
  * Words that reveal an HTTP request. Any web page can send such a request to loopback, and the lines of its body would
@@ -64,7 +70,7 @@ export class RedisConnection implements Connection {
   /** Resolves when the socket and the session are closed. */
   readonly ended: Promise<void>
   readonly #socket: RedisSocket
-  readonly #writer = new ReplyWriter()
+  readonly #writer: ReplyWriter
   readonly #address: string | undefined
   readonly #executor: Executor
   /** Aborted when the client's input ends or the connection closes, to end blocking commands such as BLPOP. */
@@ -72,6 +78,8 @@ export class RedisConnection implements Connection {
   /** Aborting this controller makes the connection stop waiting for its client to read the replies. */
   readonly #stopWriting = new AbortController()
   #hasInputEnded = false
+  /** Whether the client has closed its side while it was waiting for a slow command. */
+  #hasGivenUp = false
   readonly #requests: RequestQueue
   /** An idle connection parses a whole chunk of input before it runs requests, so that they can share a pipeline. */
   #activity: 'idle' | 'parsing' | 'running' = 'idle'
@@ -93,6 +101,14 @@ export class RedisConnection implements Connection {
    * unsent bytes.
    */
   #pushes: { readonly replies: Reply[]; bytes: number } | undefined
+  /**
+   * Whether the reply to the last queued command is held back. If EXEC follows at once and is refused, that command gets
+   * the cause instead of QUEUED. Redis refuses commands when they are queued, and phpredis raises no error of EXEC itself.
+   */
+  #owesQueued = false
+  /** When the current command began to block, and for how long it was blocked. INFO does not count that time. */
+  #blockedSinceMs = 0
+  #blockedMs = 0
   readonly #slice = new TimeSlice(systemClock)
   #cancelTimer = () => {}
 
@@ -100,13 +116,15 @@ export class RedisConnection implements Connection {
     const { host } = services
     this.services = services
     this.id = id
+    this.#writer = new ReplyWriter(services.statistics)
     this.#requests = new RequestQueue(services)
     this.details = new ClientDetails(socket)
     this.#address = socket.remoteAddress
     this.peer = `${socket.remoteAddress}:${socket.remotePort}`
     this.login = new ConnectionLogin(host, socket, () => this.#close())
-    this.subscriptions = new Subscriptions(host.broadcasts, {
+    this.subscriptions = new Subscriptions(services, {
       may: (channel) => this.login.raw !== undefined && host.may(this.login.raw.session, 'subscribe', channel),
+      maySee: (name) => this.login.raw !== undefined && host.may(this.login.raw.session, 'see', name),
       push: (reply, bytes) => this.#push(reply, bytes, socket.writableLength),
       drop: (reason) => this.#drop(reason),
     })
@@ -115,6 +133,8 @@ export class RedisConnection implements Connection {
     socket.allowHalfOpen = true
     socket.once('end', () => {
       this.#hasInputEnded = true
+      const isSlow = this.#activity === 'running' && systemClock.now() - this.details.activeMs > GIVE_UP_MS
+      this.#hasGivenUp = isSlow && !this.#socket.hasBacklog
       this.#stop.abort()
       if (this.#activity === 'idle') this.#readOn()
     })
@@ -146,11 +166,19 @@ export class RedisConnection implements Connection {
     this.#executor = new Executor(this, {
       signal: this.#stop.signal,
       send: (reply) => {
+        if (this.isBlocked) this.#blockedMs = systemClock.now() - this.#blockedSinceMs
         this.#socket.setStall(undefined)
         this.send(reply)
       },
-      onBlocked: () => this.#stall('blocked'),
-      beginArray: (length) => this.#socket.replies.array(length),
+      onBlocked: () => {
+        this.#blockedSinceMs = systemClock.now()
+        this.#stall('blocked')
+      },
+      beginArray: (length) => {
+        this.#writeOwed()
+        this.#socket.replies.array(length)
+      },
+      isGone: (isBlocking) => !this.#socket.isConnected || this.#hasGivenUp || (isBlocking && this.#hasInputEnded),
       untilWritable: () => this.#untilWritable(),
     })
   }
@@ -177,6 +205,12 @@ export class RedisConnection implements Connection {
 
   quit(): void {
     this.#isClosing = true
+  }
+
+  hangUp(reason: string): void {
+    if (!this.#socket.isConnected) return
+    this.#drop(reason)
+    this.#socket.end()
   }
 
   /** Answers the requests that have begun, and closes the connection. */
@@ -243,7 +277,7 @@ export class RedisConnection implements Connection {
   #onMalformed(thrown: unknown): void {
     if (!(thrown instanceof ProtocolError)) return this.#fail(thrown)
     this.services.logClosing(this.#address, thrown.message)
-    this.#problem = error(`Protocol error: ${thrown.message}`)
+    this.#problem = (thrown instanceof RequestTooLarge ? refusal : error)(`Protocol error: ${thrown.message}`)
     if (this.#activity === 'idle') this.#activity = 'parsing'
   }
 
@@ -259,7 +293,7 @@ export class RedisConnection implements Connection {
     for (const reply of replies) this.#writer.write(reply)
     this.#socket.flush()
     this.#executor.afterShared(replies)
-    this.#requests.remove(replies.length)
+    this.#complete(replies.length)
     if (this.#requests.isEmpty && !this.#socket.isCongested) this.#finish()
     else void this.#run(true)
   }
@@ -275,7 +309,7 @@ export class RedisConnection implements Connection {
       for (let mayShare = mayShareFirst; !this.#requests.isEmpty && !this.#isClosing; mayShare = true) {
         this.details.activeMs = systemClock.now()
         if (mayShare && this.#share()) return
-        this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())
+        this.#complete(this.#requests.first === undefined ? 0 : await this.#runNext())
         this.#socket.setStall(undefined)
         if (this.#large === 'waiting') this.#releaseBudget()
         if (this.#slice.isOver && (!this.#requests.isEmpty || this.#socket.hasBacklog)) {
@@ -288,6 +322,18 @@ export class RedisConnection implements Connection {
       this.#fail(thrown)
     }
     this.#finish()
+  }
+
+  /** Counts the first requests, which have their replies, and removes them from the queue. */
+  #complete(count: number): void {
+    const nowMs = systemClock.now()
+    const ms = (nowMs - this.details.activeMs - this.#blockedMs) / count
+    this.#blockedMs = 0
+    for (let left = count; left > 0; left--) {
+      this.services.statistics.countRequest(this.#requests.first!, ms, nowMs)
+      this.#requests.remove(1)
+    }
+    if (count === 0) this.#requests.remove(0)
   }
 
   #guarded(step: () => void): void {
@@ -306,6 +352,7 @@ export class RedisConnection implements Connection {
   /** Called when no request is left to run. */
   #finish(): void {
     this.budget.set(0)
+    if (this.#isClosing || this.#hasInputEnded || !this.#socket.hasMoreInput) this.#writeOwed()
     if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     this.#socket.flush()
     this.#activity = 'idle'
@@ -344,7 +391,10 @@ export class RedisConnection implements Connection {
       if (this.queued !== undefined && (rejection !== undefined || !('isImmediate' in command!))) {
         const isDenied = rejection === undefined && this.#denialOf(request) !== undefined
         const problem = isDenied ? await this.#confirmDenial(request) : rejection
-        this.send(enqueue(this.queued, request, problem, this.services.host.memoryLevel()))
+        const reply = enqueue(this.queued, request, problem, this.services.host.memoryLevel())
+        this.#writeOwed()
+        this.#owesQueued = !this.queued.isAborted
+        if (!this.#owesQueued) this.send(reply)
       } else if (rejection !== undefined) this.send(rejection)
       else if ('plan' in command!) count = await this.#executor.pipeline(await this.client(), this.#nextPlanned())
       else if ('run' in command!) this.send(await command.run(this, args))
@@ -407,7 +457,18 @@ export class RedisConnection implements Connection {
     return requests
   }
 
+  #writeOwed(reply: Reply = QUEUED): void {
+    if (this.#owesQueued) this.#writer.write(reply)
+    this.#owesQueued = false
+  }
+
   send(reply: Reply): void {
+    if (this.#owesQueued && this.queued === undefined && reply instanceof ErrorReply) {
+      const abort = execAbort(reply)
+      this.#writeOwed(abort.cause)
+      return this.send(abort)
+    }
+    this.#writeOwed()
     // Between MULTI and EXEC, buffer the replies without flushing, since clients usually send the whole transaction at
     // once. The reply to EXEC, or `#finish`, flushes them.
     const mayWait = this.queued !== undefined && this.#activity === 'running'

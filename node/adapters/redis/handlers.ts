@@ -1,6 +1,7 @@
 /** The table of all commands. docs/reference/redis.md lists them, and a test compares the two. */
 
 import type { Command } from './command.ts'
+import { configCommands } from './commands/config.ts'
 import { connectionCommands } from './commands/connection.ts'
 import { databaseCommands } from './commands/databases.ts'
 import { groupCommands } from './commands/groups.ts'
@@ -19,6 +20,7 @@ import { withResidentCommands } from './resident/commands.ts'
 export const commands: ReadonlyMap<string, Command> = withResidentCommands({
   ...connectionCommands,
   ...serverCommands,
+  ...configCommands,
   ...transactionCommands,
   ...databaseCommands,
   ...keyCommands,

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
-import { MeshError } from '../../../wire/errors.ts'
+import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
 import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
 import { systemClock } from '../../base/clock.ts'
 import { isLoopbackHost } from '../../config/address.ts'
@@ -19,6 +19,8 @@ import type { Login } from '../shared/login.ts'
 /** The SDK's errors begin with the node's URL, which a client that has not logged in should not learn. */
 const URL_PREFIX = /^\w+:\/\/\S*: /
 const wrongPassword = new ErrorReply('WRONGPASS invalid username-password pair or user is disabled.')
+/** The codes with which a login fails at a node that is stopping. */
+const STOPPING: readonly ErrorCode[] = ['Closed', 'Draining', 'Connection', 'SessionLost']
 
 export class ConnectionLogin {
   readonly #host: AdapterHost
@@ -27,6 +29,7 @@ export class ConnectionLogin {
   readonly #onLost: () => void
   #client: Client | undefined
   #raw: RawClient | undefined
+  #login: Login | undefined
   #credentialsId = ''
   /** Settles when the most recent attempt to log in has ended. */
   #attempt: Promise<unknown> | undefined
@@ -34,7 +37,8 @@ export class ConnectionLogin {
 
   /**
    * `onLost` is called if a required login does not come in time, or if the cluster ends the session because this node
-   * has no leader or the user was changed.
+   * has no leader or the user was changed. It is also called if the node cannot check a login, since the client's next
+   * commands would get NOAUTH, which no client retries.
    */
   constructor(host: AdapterHost, socket: Socket, onLost: () => void) {
     this.#host = host
@@ -67,6 +71,12 @@ export class ConnectionLogin {
 
   async anonymously(name: string): Promise<RawClient> {
     return this.#raw ?? (await this.#connect({ user: '', password: '', isAnonymous: true }, name, noLogin))
+  }
+
+  /** Repeats the last login if its session has ended. Rejects with an error reply or a MeshError. */
+  async renewed(): Promise<RawClient> {
+    const raw = this.#raw!
+    return this.#host.isAttached(raw.session) ? raw : await this.#connect(this.#login!, '', wrongPassword)
   }
 
   /** Logs out, and starts the timeout for the next login. */
@@ -106,10 +116,14 @@ export class ConnectionLogin {
       void client?.close().catch(() => {})
       if (!(error instanceof MeshError)) throw error
       if (error.code === 'Unauthorized') throw rejection
+      this.#onLost()
+      // Clients connect again after a closed connection, but some give up after any error reply to AUTH.
+      if (STOPPING.includes(error.code)) throw new MeshError('SessionLost', 'this node is stopping')
       throw errorOf({ code: error.code, message: error.message.replace(URL_PREFIX, '') })
     }
     void this.#closeClient()
     this.#client = client
+    this.#login = login
     this.#raw = RawClient.of(client)
     this.#credentialsId = createHash('sha256').update(JSON.stringify(login)).digest('base64')
     void this.#watch(client)

@@ -54,6 +54,10 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     return this.reader.isHeld
   }
 
+  get hasMoreInput(): boolean {
+    return this.reader.hasMore
+  }
+
   get stall(): Stall | undefined {
     return this.#stall
   }

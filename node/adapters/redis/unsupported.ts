@@ -17,8 +17,12 @@ const reasons: readonly (readonly [commands: RegExp, reason: string])[] = [
     'connect to any node as to a single server',
   ],
   [/^ACL$/, "use 'meshmq user'"],
-  [/SAVE$|^(BGREWRITEAOF|DUMP|RESTORE)$/, "every write is on disk already; for a copy use 'meshmq backup'"],
-  [/^(CONFIG|MONITOR|SLOWLOG|LATENCY|MEMORY|DEBUG|OBJECT|SHUTDOWN)$/, "use meshmq's CLI, dashboard and metrics"],
+  [
+    /^(RESTORE(-ASKING)?|MIGRATE|DUMP|P?SYNC)$/,
+    "meshmq does not use Redis's dump format; copy keys with ordinary commands, as docs/migrate/from-redis.md describes",
+  ],
+  [/SAVE$|^BGREWRITEAOF$/, "every write is on disk already; for a copy use 'meshmq backup'"],
+  [/^(MONITOR|SLOWLOG|LATENCY|DEBUG|OBJECT|SHUTDOWN)$/, "use meshmq's CLI, dashboard and metrics"],
 ]
 const OTHERS = 'meshmq has what queues and job frameworks need, and is no cache; COMMAND LIST names its commands'
 

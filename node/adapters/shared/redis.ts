@@ -6,6 +6,7 @@ import type {
   ConversionProgress,
   Entry,
   EntryRange,
+  KeyWatcher,
   LoadedEntries,
   LogRange,
   Need,
@@ -73,7 +74,7 @@ export interface RedisServices {
    * flight. Returns undefined if the pipeline was applied, but this node has skipped its log entry by installing a
    * checkpoint.
    */
-  resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined>
+  resultOf(session: number, send: (hasResult: () => boolean) => Promise<void>): Promise<PipelineResult | undefined>
   /**
    * Sets the function that gets the result of every pipeline in the log, from whichever node. The call comes while the
    * machine applies a log entry.
@@ -125,4 +126,6 @@ export interface RedisServices {
    * function that ends the watch.
    */
   watch(name: string, onChange: () => void): () => void
+  /** Sets or removes the watcher of expired and deleted keys. */
+  watchKeys(watcher: KeyWatcher | undefined): void
 }

@@ -10,6 +10,7 @@ import type {
   ConversionProgress,
   Entry,
   EntryRange,
+  KeyWatcher,
   LoadedEntries,
   LogRange,
   Need,
@@ -37,7 +38,7 @@ const EXTRA_PENDING = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
   readonly replica: {
-    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'limits' | 'watchQueues'>
+    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'limits' | 'watchQueues' | 'watchKeys'>
     readonly wallNow: () => number
   }
 }
@@ -134,10 +135,13 @@ export class RedisGateway {
     return this.#replica.machine.redis.elementsOf(name)
   }
 
-  async resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined> {
+  async resultOf(
+    session: number,
+    send: (hasResult: () => boolean) => Promise<void>,
+  ): Promise<PipelineResult | undefined> {
     this.#expected.set(session, undefined)
     try {
-      await send()
+      await send(() => this.#expected.get(session) !== undefined)
       return this.#expected.get(session)
     } finally {
       this.#expected.delete(session)
@@ -170,6 +174,10 @@ export class RedisGateway {
       this.#watchers.delete(name)
       if (this.#watchers.size === 0) machine.watchQueues(undefined)
     }
+  }
+
+  watchKeys(watcher: KeyWatcher | undefined): void {
+    this.#replica.machine.watchKeys(watcher)
   }
 
   async entriesOf(

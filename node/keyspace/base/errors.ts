@@ -12,11 +12,14 @@ export function error(text: string): ErrorReply {
 /**
  * An error reply for a cause that Redis does not have, such as a limit of meshmq. It discards a whole transaction,
  * because the client does not expect a single command to fail for this reason.
+ *
+ * Its code is never ERR or WRONGTYPE. For these, phpredis returns false instead of raising an exception, and programs
+ * that never see the error with Redis do not check the result.
  */
 export class Refusal extends ErrorReply {}
 
 export function refusal(text: string): Refusal {
-  return new Refusal(`ERR ${text}`)
+  return new Refusal(`REFUSED ${text}`)
 }
 
 export const syntaxError = error('syntax error')
@@ -32,25 +35,30 @@ export function quoted(bytes: Buffer | undefined): string {
   return `'${bytes?.toString('utf8', 0, 128) ?? ''}'`
 }
 
+/** Clients retry after LOADING and TRYAGAIN, or at least know them as temporary. */
 const codes: Partial<Record<ErrorCode, string>> = {
   Forbidden: 'NOPERM',
   QueueFull: 'OOM',
   DiskFull: 'OOM',
   LimitExceeded: 'OOM',
   NoQuorum: 'LOADING',
+  Connection: 'LOADING',
+  Draining: 'LOADING',
+  Closed: 'LOADING',
+  SessionLost: 'LOADING',
   Overloaded: 'TRYAGAIN',
   Timeout: 'TRYAGAIN',
 }
 
 /** Converts an error of the cluster to an error reply. Use it only if the command has not been applied. */
 export function errorOf({ code, message }: { readonly code: ErrorCode; readonly message: string }): ErrorReply {
-  return new Refusal(`${codes[code] ?? 'ERR'} ${message}`)
+  return new Refusal(`${codes[code] ?? 'REFUSED'} ${message}`)
 }
 
 const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
-  skipped: error('an earlier part of the command has failed'),
+  skipped: refusal('an earlier part of the command has failed'),
   wrongKind: wrongType,
-  wrongEnd: error(
+  wrongEnd: refusal(
     'a list is not a stack while it has messages with priorities, keys, TTLs or failures, or until all nodes are upgraded: ' +
       'push at one end, and pop at the other',
   ),

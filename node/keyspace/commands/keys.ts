@@ -1,7 +1,7 @@
 /** Commands on keys of any type, and the commands without keys that scripts may call. */
 
-import { word } from '../base/arguments.ts'
-import { error, syntaxError, wrongArity } from '../base/errors.ts'
+import { integer, word } from '../base/arguments.ts'
+import { error, refusal, syntaxError, wrongArity } from '../base/errors.ts'
 import { ELEMENT_UNITS } from '../base/meter.ts'
 import { OK, type Reply, Status } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
@@ -48,7 +48,7 @@ function rename(replaces: boolean): KeyspaceCommand {
 function copy(keyspace: Keyspace, args: Strings): Reply {
   const [source, target] = [args[1]!, args[2]!]
   for (const option of args.slice(3)) {
-    if (word(option) === 'DB') throw error('COPY works only within the selected database: leave out the option DB')
+    if (word(option) === 'DB') throw refusal('COPY works only within the selected database: leave out the option DB')
     if (word(option) !== 'REPLACE') throw syntaxError
   }
   if (source === target) throw error('source and destination objects are the same')
@@ -79,6 +79,14 @@ function publish(isSharded: boolean): Run {
   }
 }
 
+/** SAMPLES has no effect, since the size of each value is known. */
+function memory(keyspace: Keyspace, args: Strings): Reply {
+  if (word(args[1]) !== 'USAGE') throw error(`unknown subcommand '${args[1]!.slice(0, 32)}'. meshmq has MEMORY USAGE`)
+  if (args.length < 3) throw wrongArity('memory|usage')
+  if (args.length > 3 && (args.length !== 5 || word(args[3]) !== 'SAMPLES' || integer(args[4]) < 0)) throw syntaxError
+  return keyspace.sizeOf(args[2]!) ?? null
+}
+
 const deletion = writing(
   -2,
   countKeys((keyspace, key) => keyspace.delete(key)),
@@ -99,6 +107,7 @@ export const keyCommands: KeyspaceCommands = {
   RENAME: rename(true),
   RENAMENX: rename(false),
   COPY: writing(-3, copy, { keys: [1, 2], needs: firstAndRest(READ, WRITE) }),
+  MEMORY: reading(-2, memory, { since: 8, findKeys: (args) => (word(args[1]) === 'USAGE' ? args.slice(2, 3) : []) }),
   DBSIZE: keyless(1, (keyspace) => keyspace.size()),
   TIME: keyless(1, ({ nowMs }) => [String(Math.floor(nowMs / 1000)), String(Math.floor((nowMs % 1000) * 1000))]),
   PING: keyless(-1, (_, args) => {

@@ -1,6 +1,6 @@
 /** The commands that run and manage Lua scripts. */
 import { integer, quotedArgument, word } from '../base/arguments.ts'
-import { error, wrongArity } from '../base/errors.ts'
+import { error, refusal, wrongArity } from '../base/errors.ts'
 import { ELEMENT_UNITS } from '../base/meter.ts'
 import { ErrorReply, OK, type Reply, Status } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
@@ -103,7 +103,7 @@ function manageScripts(keyspace: Keyspace, [, name = '', ...args]: readonly stri
     case 'HELP':
       return help
     case 'DEBUG':
-      throw error('SCRIPT DEBUG is not supported by meshmq')
+      throw refusal('SCRIPT DEBUG is not supported by meshmq')
     default:
       throw error(`unknown subcommand ${quotedArgument(name)}. Try SCRIPT HELP.`)
   }

@@ -23,7 +23,7 @@ import type { State, Stream } from '../state/state.ts'
 import { countsByUse, ensureValueUsage, recountStore } from '../state/usage/streams.ts'
 import type { CompactedMessage, CompactedMessages, CompactedRow } from '../stream/compacted.ts'
 import type { Envelope } from '../stream/envelope.ts'
-import { fieldExpiryOf, isHidden } from '../stream/key-directory.ts'
+import { fieldExpiryOf, isHidden, isKey } from '../stream/key-directory.ts'
 import type { Partition } from '../stream/partition.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -65,11 +65,23 @@ export function putCompacted(
   key: string,
   value?: Value,
 ): void {
-  const { streamTotals, timeMs, wallMs } = context.state
+  const { keyWatcher, timeMs } = context.state
   const compacted = partition.compacted!
+  const previous = keyWatcher && compacted.directory && compacted.get(key)
+  if (previous !== undefined && isKey(previous)) {
+    // An expired key may be written again before its timer has run.
+    if (previous.expiresMs <= timeMs) keyWatcher!.removed(key, 'expired')
+    else if (value === undefined || !isKey(value)) keyWatcher!.removed(key, 'del')
+  }
   // A *hidden* value is one that only Redis clients can read. If it replaces an ordinary value, other readers must see
   // the key as deleted, so write a tombstone first.
-  if (isHidden(value?.value) && compacted.getVisible(key) !== undefined) putCompacted(context, stream, partition, key)
+  if (isHidden(value?.value) && compacted.getVisible(key) !== undefined) writeRow(context, stream, partition, key)
+  writeRow(context, stream, partition, key, value)
+}
+
+function writeRow(context: ApplyContext, stream: Stream, partition: Partition, key: string, value?: Value): void {
+  const { streamTotals, timeMs, wallMs } = context.state
+  const compacted = partition.compacted!
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, compacted, -1)
   if (value !== undefined) {

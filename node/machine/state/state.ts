@@ -22,6 +22,7 @@ import {
 } from '../../../wire/model/permissions.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
+import type { KeyWatcher } from '../../../wire/redis/results.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import { MemoryAlarm } from '../base/memory-alarm.ts'
 import { rulesOf } from '../base/rules.ts'
@@ -173,6 +174,8 @@ export class State {
   readonly blockedPops = new BlockedPops<Due>()
   /** A callback that gets the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
+  /** Is told of expired and deleted Redis keys. It is not part of the state. */
+  keyWatcher: KeyWatcher | undefined
   readonly endpoints = new Endpoints()
   readonly memory = new MemoryAlarm()
   /**

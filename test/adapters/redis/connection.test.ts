@@ -57,10 +57,11 @@ it.each([
   ['with too many arguments', '*99999999\r\n', 'a request may have'],
   ['with an endless line', 'x'.repeat(70_000), 'a line of the request is too long'],
   ['of HTTP', 'POST / HTTP/1.1\r\nSET from-a-page 1\r\n', 'this port speaks the protocol of Redis'],
-])('A request %s closes the connection, after the earlier replies', async (_, bytes, problem) => {
+])('A request %s closes the connection, after the earlier replies', async (kind, bytes, problem) => {
   const { socket, closed } = await socketAt(mesh())
   socket.write(`INCR ${newKey()}\r\n${bytes}`)
-  expect(await closed).toContain(`:1\r\n-ERR Protocol error: ${problem}`)
+  const code = /size limit|too many/.test(kind) ? 'REFUSED' : 'ERR'
+  expect(await closed).toContain(`:1\r\n-${code} Protocol error: ${problem}`)
   expect(await redisAt(mesh()).exists('from-a-page')).toBe(0)
 })
 

@@ -48,7 +48,7 @@ it('Each command of a pipeline sees those before it, also when a key changes its
   const [redis, key] = [redisAt(mesh()), newKey()]
   const pipeline = redis.pipeline().rpush(key, 'a').incr(key).set(key, 1).lpop(key).incr(key).incr(key).get(key)
   const replies = await pipeline.rpush(key, 'b').del(key).xadd(key, '1-1', 'f', 'v').type(key).exec()
-  expect(repliesOf(replies)).toEqual([1, 'WRONGTYPE', 'WRONGTYPE', 'a', 1, 2, '2', 'WRONGTYPE', 1, '1-1', 'stream'])
+  expect(repliesOf(replies)).toEqual([1, 'WRONGTYPE', 'REFUSED', 'a', 1, 2, '2', 'WRONGTYPE', 1, '1-1', 'stream'])
 })
 
 it('A transaction is one log entry, and may create several lists and streams', async () => {
@@ -90,7 +90,7 @@ it('MULTI and WATCH within a transaction are refused, and leave it as it is', as
 it('A connection watches up to 4,096 keys, and a key that it names again counts once', async () => {
   const [redis, keys] = [redisAt(mesh()), upTo(4096).map(newKey)]
   expect([await redis.watch(keys), await redis.watch(keys[0]!)]).toEqual(['OK', 'OK'])
-  expect(await errorOf(redis.watch(newKey()))).toBe('ERR a connection may watch 4096 keys')
+  expect(await errorOf(redis.watch(newKey()))).toBe('REFUSED a connection may watch 4096 keys')
   await redisAt(mesh(), 'n2').set(keys.at(-1)!, 1)
   expect(await redis.multi().ping().exec()).toBe(null)
 })

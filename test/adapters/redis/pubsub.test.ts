@@ -61,9 +61,9 @@ it('A subscriber that does not read is disconnected, and holds no publisher up',
 
 it('One connection cannot take all patterns of its node', async () => {
   const [redis, patterns] = [redisAt(mesh()), Array.from({ length: 128 }, (_, i) => `many-${i}*`)]
-  expect(await errorOf(redis.psubscribe(...patterns, 'more*'))).toBe('ERR a connection may have 128 patterns')
+  expect(await errorOf(redis.psubscribe(...patterns, 'more*'))).toBe('REFUSED a connection may have 128 patterns')
   expect([await redis.psubscribe(...patterns, patterns[0]!), await redis.psubscribe(patterns[1]!)]).toEqual([128, 128])
-  expect(await errorOf(redis.psubscribe('more*'))).toBe('ERR a connection may have 128 patterns')
+  expect(await errorOf(redis.psubscribe('more*'))).toBe('REFUSED a connection may have 128 patterns')
   expect(await redisAt(mesh()).psubscribe('more*')).toBe(1)
 })
 
@@ -77,20 +77,20 @@ it('Subscriptions, and the channels and patterns of a command, have limits', asy
     other.pubsub('NUMSUB', ...channels, 'more'),
   ]
   expect(await Promise.all(calls.map(errorOf))).toEqual([
-    'ERR a pattern may have 255 bytes',
-    'ERR a pattern may have 255 bytes',
+    'REFUSED a pattern may have 255 bytes',
+    'REFUSED a pattern may have 255 bytes',
     "ERR wrong number of arguments for 'pubsub|channels' command",
-    'ERR a command may name 10000 channels',
+    'REFUSED a command may name 10000 channels',
   ])
   expect(await redis.subscribe(...channels)).toBe(10_000)
-  expect(await errorOf(redis.ssubscribe('more'))).toBe('ERR a connection may have 10000 subscriptions')
+  expect(await errorOf(redis.ssubscribe('more'))).toBe('REFUSED a connection may have 10000 subscriptions')
 })
 
 it('A message of the size that the error names reaches another node', async () => {
   const [channel, redis, subscriber] = [newKey(), redisAt(mesh()), redisAt(mesh(), 'n2')]
   await subscriber.subscribe(channel)
   const error = await errorOf(redis.publish(channel, Buffer.alloc(BYTES_MAX + 1)))
-  expect(error).toBe('ERR a message of Pub/Sub may have 16777216 bytes, and this one has 16777217')
+  expect(error).toBe('REFUSED a message of Pub/Sub may have 16777216 bytes, and this one has 16777217')
   const message = new Promise<Buffer>((resolve) => subscriber.once('messageBuffer', (_, bytes) => resolve(bytes)))
   expect(await redis.publish(channel, Buffer.alloc(BYTES_MAX))).toBe(1)
   expect((await message).length).toBe(BYTES_MAX)

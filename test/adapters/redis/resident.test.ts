@@ -289,3 +289,40 @@ it('A due job that was removed at one node enters its full queue at another, and
   expect(await errorOf(pusher.lpush(queue, '{"queue":"a","jid":"new"}'))).toMatch(/^OOM/)
   expect(await pusher.lpush(queue, '{"queue":"a","jid":"due","enqueued_at":1}')).toBe(2)
 })
+
+it('MEMORY USAGE grows with the content of a key of any form, and converts none', async () => {
+  const [redis, text] = [redisAt(mesh()), 'x'.repeat(5_000)]
+  const keys = upTo(4).map(newKey) as [string, string, string, string]
+  const writes = redis
+    .pipeline()
+    .hset(keys[0], 'f', text)
+    .set(keys[1], text)
+    .rpush(keys[2], ...upTo(50))
+  await writes.xadd(keys[3], '*', 'f', text).exec()
+  for (const key of keys) {
+    const bytes = await redis.memory('USAGE', key, 'SAMPLES', 0)
+    expect(bytes).toSatisfy((each: number) => each > 5_000 && each < 7_000)
+    expect(await redis.eval(CALL, 0, 'MEMORY', 'USAGE', key)).toBe(bytes)
+  }
+  expect([await isQueue(keys[2]), await redis.memory('USAGE', newKey())]).toEqual([true, null])
+  expect(await errorOf(redis.memory('DOCTOR'))).toMatch(/^ERR unknown subcommand 'DOCTOR'/)
+})
+
+it.for([
+  [2_000, 300, 30],
+  [1_000_000, 20, 20],
+] as const)(
+  'Pipelined scripts that read a value of %i bytes on disk share log entries',
+  async ([bytes, count, most]) => {
+    const [redis, key] = [redisAt(mesh()), newKey()]
+    await redis.set(key, 'x'.repeat(bytes))
+    const sent = vi.spyOn(RedisGateway.prototype, 'resultOf')
+    onTestFinished(() => sent.mockRestore())
+    const pipeline = redis.pipeline()
+    const measure = () => pipeline.eval("return #redis.call('GET', KEYS[1])", 1, key)
+    for (let i = 0; i < count; i++) measure()
+    pipeline.append(key, 'y')
+    expect(repliesOf(await measure().exec())).toEqual([...Array(count).fill(bytes), bytes + 1, bytes + 1])
+    expect(sent.mock.calls.length).toBeLessThan(most)
+  },
+)

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { errorOf, REDIS_PORT, redisAt, useCluster } from './cluster.ts'
+import { errorOf, REDIS_PORT, redisAt, socketAt, useCluster } from './cluster.ts'
 
 const token = 'node-token-0123456789'
 const mesh = useCluster(3, { tokens: [token] })
@@ -67,6 +67,25 @@ it('INFO counts the keys and their memory', async () => {
   expect(Number(await field('used_memory'))).toBeLessThan(50_000)
   expect(Number(await field('used_memory_peak'))).toBeGreaterThan(100_000)
   expect([await field('maxmemory_human'), await field('db6')]).toEqual(['512.00M', undefined])
+})
+
+it('INFO counts connections, commands and errors', async () => {
+  const redis = redisAt(mesh(), 'n3', { password: token })
+  const names = ['total_connections_received', 'total_commands_processed', 'total_net_output_bytes', 'cmdstat_incr']
+  const read = async () => {
+    const text = await redis.info('all')
+    return [...names, 'errorstat_WRONGTYPE'].map((name) =>
+      Number(new RegExp(`^${name}:\\D*(\\d+)`, 'm').exec(text)?.[1] ?? 0),
+    )
+  }
+  const before = await read()
+  await redis.pipeline().incr('count').incr('count').sadd('count', 'a').exec()
+  await redis.multi().incr('count').exec()
+  await (await socketAt(mesh(), 'n3')).exchange(`AUTH ${token}\r\n`)
+  const growth = (await read()).map((count, i) => count - before[i]!)
+  expect(growth).toEqual([1, 9, expect.toSatisfy((bytes) => bytes > 500), 3, 1])
+  expect(await redis.info('commandstats')).toMatch(/^cmdstat_incr:calls=3,usec=[1-9]\d*,usec_per_call=[\d.]+\r$/m)
+  expect(await redis.info()).not.toContain('cmdstat')
 })
 
 it('Before machine version 7, a node sends its peers no listing query and no large broadcast', async () => {

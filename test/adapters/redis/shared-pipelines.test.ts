@@ -111,7 +111,7 @@ it('The error of one connection is its own', async () => {
     ['SET', newKey(), 'v'],
   ]
   const outcomes = await Promise.all(commands.map((words, i) => outcomeOf(all[i]!.call(...(words as [string])))))
-  expect(outcomes).toEqual(['ERR', 1, 'OOM', 'WRONGTYPE', 'ERR', 'ERR', 'WRONGTYPE', 'OK'])
+  expect(outcomes).toEqual(['ERR', 1, 'OOM', 'WRONGTYPE', 'ERR', 'REFUSED', 'WRONGTYPE', 'OK'])
 })
 
 it('A command is not refused because it was merged with one that does not fit', async () => {

@@ -45,7 +45,7 @@ it.for(MODES)('In a %s, no command sees the value of a SET that has failed', asy
   for (const command of ['getdel', 'set w NX GET', 'incr']) {
     const replied = replies(mode, list, 'set v', command)
     if (mode === 'multi') await expect(replied).rejects.toThrow(/^EXECABORT/)
-    else expect(await replied).toEqual(['WRONGTYPE', 'WRONGTYPE'])
+    else expect(await replied).toEqual(['REFUSED', 'WRONGTYPE'])
   }
   await closeAfterTest(await mesh().client('n1'))
     .queue(declared)

@@ -5,8 +5,8 @@ import type { Random } from '../../support/random.ts'
 import type { Command } from './resp.ts'
 import { TTL_COMMANDS, TTL_STEP_SECONDS, UNORDERED_COMMANDS } from './side.ts'
 
-/** Random replies, replies about the whole server, and consumer groups, which resident streams do not have. */
-const LEFT_OUT = /RAND|^(SPOP|TIME|DBSIZE|KEYS|SCAN|X(INFO|GROUP|READGROUP|ACK|PENDING|CLAIM|AUTOCLAIM))$/
+/** Random replies, estimates, replies about the whole server, and consumer groups, which resident streams do not have. */
+const LEFT_OUT = /RAND|^(SPOP|MEMORY|TIME|DBSIZE|KEYS|SCAN|X(INFO|GROUP|READGROUP|ACK|PENDING|CLAIM|AUTOCLAIM))$/
 const LIST_COMMANDS = drawnNames.filter((name) => /^B?(L|RP)/.test(name))
 const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream']
 

@@ -2,6 +2,7 @@
 
 import type { Permissions } from '../permissions.ts'
 import type { MemoryStatus } from './memory.ts'
+import type { FailingScript } from './problems.ts'
 
 /**
  * The status of the cluster, as one node sees it. It has the fields of that node's `/status`. A user without the
@@ -71,6 +72,8 @@ export interface ClusterStatus {
   readonly memoryBytes?: number
   /** The node's heap, and the cluster's memory alarm. */
   readonly memory?: MemoryStatus
+  /** The Redis scripts that keep failing at a limit. */
+  readonly failingScripts?: readonly FailingScript[]
   /** The replicated clock that the leader stamps on each log entry. It stands still while there is no leader. */
   readonly machineTimeMs?: number
   /** Nodes of a later release may report further fields. */

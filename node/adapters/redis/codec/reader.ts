@@ -6,6 +6,9 @@ export class ProtocolError extends Error {
   override readonly name = 'ProtocolError'
 }
 
+/** The request exceeds a limit that Redis does not have. */
+export class RequestTooLarge extends ProtocolError {}
+
 export interface RequestLimits {
   /** The size limit for the current request. It is lower until the client has logged in. */
   bytesMax(): number
@@ -71,6 +74,11 @@ export class RequestReader {
     return this.#isHeld
   }
 
+  /** Whether a part of another request has arrived. */
+  get hasMore(): boolean {
+    return this.#hasStarted || this.unparsedBytes > 0
+  }
+
   /** The memory that the unparsed input occupies. */
   get unparsedBytes(): number {
     return this.#buffer.length - this.#at + this.#chunkBytes + CHUNK_BYTES * this.#chunks.size
@@ -105,7 +113,8 @@ export class RequestReader {
     if (end < 0) return false
     if (isInline) this.#args = splitInline(this.#buffer.toString('latin1', this.#at, end))
     else this.#missingArguments = Math.max(0, this.#number(end, 'multibulk'))
-    if (this.#missingArguments > ARGUMENTS_MAX) throw new ProtocolError(`a request may have ${ARGUMENTS_MAX} arguments`)
+    if (this.#missingArguments > ARGUMENTS_MAX)
+      throw new RequestTooLarge(`a request may have ${ARGUMENTS_MAX} arguments`)
     if (this.#missingArguments > EAGER_ARGUMENTS_MAX) this.#deferred = new ArgumentSpans()
     this.#hasStarted = true
     this.#bytes = end - this.#at
@@ -122,7 +131,7 @@ export class RequestReader {
     const length = this.#number(end, 'bulk')
     if (length < 0) throw new ProtocolError('invalid bulk length')
     const [bytes, most] = [this.#bytes + ARGUMENT_BYTES + length, this.#limits.bytesMax()]
-    if (bytes > most) throw new ProtocolError(`invalid bulk length: a request may have ${most} bytes`)
+    if (bytes > most) throw new RequestTooLarge(`invalid bulk length: a request may have ${most} bytes`)
     this.#isHeld = !this.#limits.admits(bytes)
     if (this.#isHeld) return false
     this.#bytes = bytes

@@ -10,6 +10,7 @@ import {
   Status,
   Verbatim,
 } from '../../../keyspace/base/replies.ts'
+import type { Statistics } from '../statistics.ts'
 
 /** Buffers start small and double in size, so that a quiet connection needs little memory. */
 const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
@@ -25,6 +26,11 @@ export class ReplyWriter {
   #start = 0
   #end = 0
   #encoding: 'utf8' | 'latin1' = 'utf8'
+  readonly #statistics: Statistics
+
+  constructor(statistics: Statistics) {
+    this.#statistics = statistics
+  }
 
   get size(): number {
     return this.#partsSize + this.#end - this.#start
@@ -32,6 +38,7 @@ export class ReplyWriter {
 
   take(): readonly Uint8Array[] {
     this.#finishPart()
+    this.#statistics.outputBytes += this.#partsSize
     this.#partsSize = 0
     return this.#parts.splice(0)
   }
@@ -49,7 +56,7 @@ export class ReplyWriter {
     else if (reply === NO_ARRAY) this.#ascii(this.version === 3 ? '_\r\n' : '*-1\r\n')
     else if (reply === OK) this.#ascii('+OK\r\n')
     else if (reply instanceof Status) this.#line('+', reply.text)
-    else if (reply instanceof ErrorReply) this.#line('-', reply.text)
+    else if (reply instanceof ErrorReply) this.#error(reply)
     else if (reply instanceof Aggregate) this.#aggregate(reply)
     else if (reply instanceof Verbatim) this.#bulk(...this.#verbatim(reply))
     else if (reply instanceof Latin1Reply) this.#latin1(reply)
@@ -60,6 +67,11 @@ export class ReplyWriter {
       this.array(reply.length)
       for (const item of reply) this.write(item)
     }
+  }
+
+  #error({ text }: ErrorReply): void {
+    this.#statistics.countError(text)
+    this.#line('-', text)
   }
 
   #latin1({ reply }: Latin1Reply): void {

@@ -1,6 +1,6 @@
 /** Commands about the connection itself: its protocol, its login, its name and its database. */
 import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
-import { error, noLogin, quoted, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import { error, noLogin, quoted, refusal, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
 import { DATABASES } from '../../../keyspace/base/names.ts'
 import { ErrorReply, mapOf, OK, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
 import { describeClient } from '../client-list.ts'
@@ -38,7 +38,7 @@ async function hello(connection: Connection, args: Args): Promise<Reply> {
 
 /** Validates a client's name. Returns a copy of it, or undefined for the empty name. */
 function checkedName(name: Buffer, what: string): Buffer | undefined {
-  if (name.length > NAME_BYTES_MAX) throw error(`${what} may have ${NAME_BYTES_MAX} bytes`)
+  if (name.length > NAME_BYTES_MAX) throw refusal(`${what} may have ${NAME_BYTES_MAX} bytes`)
   if (name.some((byte) => byte <= 0x20 || byte > 0x7e)) {
     throw error(`${what} cannot contain spaces, newlines or special characters.`)
   }
@@ -66,7 +66,7 @@ async function list(connection: Connection, args: Args): Promise<Reply> {
   if (user === undefined) throw noLogin
   const lists = await host.redisClients.list(user)
   if (lists.includes(null))
-    throw error('a node has too many connections to list them at once: use `meshmq connections`')
+    throw refusal('a node has too many connections to list them at once: use `meshmq connections`')
   const lines = lists.join('').match(/.+\n/g) ?? []
   return new Verbatim(lines.filter(isWanted).join(''))
 }

@@ -7,7 +7,7 @@ import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
-import { error, errorOf, succeeded, syntaxError } from '../../../keyspace/base/errors.ts'
+import { error, errorOf, refusal, succeeded, syntaxError } from '../../../keyspace/base/errors.ts'
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
 import { DATABASES, isLongName, keyOf } from '../../../keyspace/base/names.ts'
 import { ErrorReply, Latin1Reply, OK, type Reply } from '../../../keyspace/base/replies.ts'
@@ -35,7 +35,7 @@ async function pageOf(connection: Connection, { view }: Reads, database: number,
 
 function checkPattern(pattern: Buffer | undefined): void {
   if (pattern !== undefined && pattern.length > limits.nameBytesMax)
-    throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
+    throw refusal(`a pattern may have ${limits.nameBytesMax} bytes`)
 }
 
 async function scan(connection: Connection, args: Args): Promise<Reply> {

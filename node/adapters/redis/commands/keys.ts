@@ -3,7 +3,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { KeyDescription, Result } from '../../../../wire/redis/results.ts'
 import { integer, word } from '../../../keyspace/base/arguments.ts'
-import { error, hasFailed, refusal, succeeded } from '../../../keyspace/base/errors.ts'
+import { hasFailed, refusal, succeeded } from '../../../keyspace/base/errors.ts'
 import { type Reply, Status } from '../../../keyspace/base/replies.ts'
 import { expiryConditions } from '../../../keyspace/commands/expiry.ts'
 import { typeOf as typeOfValue, type Value } from '../../../keyspace/values/value.ts'
@@ -12,7 +12,7 @@ import type { Reads } from '../execution/reads.ts'
 import { hashOf } from '../mapping.ts'
 import { describing, describingAll } from './describe.ts'
 
-const cannotExpire = error(
+const cannotExpire = refusal(
   'the key is a queue or a stream that Redis commands cannot use, or one that cannot expire until all nodes are upgraded',
 )
 const conditions = { NX: 'none', XX: 'some', GT: 'longer', LT: 'shorter' } as const

@@ -1,6 +1,7 @@
 /** INFO, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 import { machine, totalmem, type } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
+import { systemClock } from '../../../base/clock.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
@@ -43,7 +44,33 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     }
   },
   Persistence: ({ services }) => ({ loading: Number(!services.host.cluster.isReady) }),
+  Stats: ({ services: { statistics } }) => ({
+    total_connections_received: statistics.connections,
+    total_commands_processed: statistics.commands,
+    instantaneous_ops_per_sec: statistics.commandsPerSecond(systemClock.now()),
+    total_net_input_bytes: statistics.inputBytes,
+    total_net_output_bytes: statistics.outputBytes,
+    rejected_connections: statistics.rejectedConnections,
+    evicted_keys: 0,
+    total_error_replies: statistics.errors,
+  }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  CPU() {
+    const { system, user } = process.cpuUsage()
+    return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) }
+  },
+  Commandstats({ services }) {
+    const fields: Fields = {}
+    for (const { name, count, ms } of services.statistics.calls.values()) {
+      const usec = Math.round(1000 * ms)
+      fields[`cmdstat_${name}`] = `calls=${count},usec=${usec},usec_per_call=${(usec / count).toFixed(2)}`
+    }
+    return fields
+  },
+  Errorstats: ({ services }) =>
+    Object.fromEntries(
+      Array.from(services.statistics.errorsByCode, ([code, count]) => [`errorstat_${code}`, `count=${count}`]),
+    ),
   Cluster: () => ({ cluster_enabled: 0 }),
   Limits({ services }) {
     const fields: Fields = { heap_limit: getHeapStatistics().heap_size_limit }
@@ -72,9 +99,10 @@ function sizeFields(name: string, bytes: number): Fields {
 
 function info(connection: Connection, args: Args): Reply {
   const wanted = args.slice(1).map(word)
-  const isAll = wanted.length === 0 || wanted.some((each) => ['ALL', 'DEFAULT', 'EVERYTHING'].includes(each))
+  const isAll = wanted.includes('ALL') || wanted.includes('EVERYTHING')
+  const isDefault = wanted.length === 0 || wanted.includes('DEFAULT')
   const texts = Object.entries(sections)
-    .filter(([title]) => isAll || wanted.includes(title.toUpperCase()))
+    .filter(([title]) => isAll || (isDefault && title !== 'Commandstats') || wanted.includes(title.toUpperCase()))
     .map(
       ([title, fields]) =>
         `# ${title}\r\n${Object.entries(fields(connection))

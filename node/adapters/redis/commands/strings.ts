@@ -2,7 +2,7 @@
 
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, int64 } from '../../../keyspace/base/arguments.ts'
-import { error, succeeded, wrongType } from '../../../keyspace/base/errors.ts'
+import { error, refusal, succeeded, wrongType } from '../../../keyspace/base/errors.ts'
 import { checkedSum } from '../../../keyspace/base/numbers.ts'
 import { OK } from '../../../keyspace/base/replies.ts'
 import { setOptions } from '../../../keyspace/commands/strings.ts'
@@ -13,6 +13,8 @@ import { describing, describingAll } from './describe.ts'
 import { checkedTtl } from './keys.ts'
 
 type Ttl = Operation<'put'>['ttlMs']
+
+const cannotReplace = refusal('a string cannot replace a queue or a stream on disk: delete the key first')
 
 /** Returns the key's string value: null if the key is missing, and undefined if it has another type. */
 function asString(current: Current): Uint8Array | null | undefined {
@@ -30,7 +32,7 @@ function checkedString(current: Current): Uint8Array | null {
 function put(plan: Plan, name: string, value: Uint8Array, ttlMs: Ttl): () => void {
   const result = plan.add({ type: 'put', name, ttlMs: ttlMs || undefined, count: 1 }, [messageOfString(value)])
   if (ttlMs === 0) plan.add({ type: 'expire', name, ttlMs, when: [], isChained: true })
-  return () => succeeded(result())
+  return () => succeeded(result(), { wrongKind: cannotReplace })
 }
 
 function set(plan: Plan, args: Args): Answer | Promise<Answer> {

@@ -4,14 +4,14 @@ import { limits } from '../../../../wire/limits.ts'
 import type { MemoryLevel } from '../../../../wire/model/management/memory.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { word } from '../../../keyspace/base/arguments.ts'
-import { error, memoryError, succeeded } from '../../../keyspace/base/errors.ts'
+import { error, memoryError, refusal, succeeded } from '../../../keyspace/base/errors.ts'
 import { ErrorReply, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
 import { Reads } from '../execution/reads.ts'
 import { anyNameOf } from '../resident/router.ts'
 import { expireDueKeys } from './expired-keys.ts'
 
-const QUEUED = new Status('QUEUED')
+export const QUEUED = new Status('QUEUED')
 const WATCHED_MAX = 4_096
 
 /** Queues a command after MULTI, and returns its reply: QUEUED, or an error, after which EXEC fails. */
@@ -35,12 +35,12 @@ export function enqueue(
 
 function problemOf({ requests, bytes }: QueuedCommands, request: Request): ErrorReply | undefined {
   if (request.command!.flags?.includes('no_multi')) {
-    return error(`Command not allowed inside a transaction: ${word(request.args[0])}`)
+    return refusal(`Command not allowed inside a transaction: ${word(request.args[0])}`)
   }
   const fits = requests.length < limits.batchMessagesMax && bytes + request.bytes <= limits.messageBytesMax
   return fits
     ? undefined
-    : error(`a transaction may have ${limits.batchMessagesMax} commands and ${limits.messageBytesMax} bytes`)
+    : refusal(`a transaction may have ${limits.batchMessagesMax} commands and ${limits.messageBytesMax} bytes`)
 }
 
 /** For EXEC: leaves MULTI mode and returns the queued requests. Throws an error reply if they must not run. */
@@ -88,7 +88,7 @@ export const transactionCommands: Commands = {
           .map((key) => anyNameOf(connection, key))
           .filter((name) => !watched.has(name)),
       )
-      if (watched.size + names.size > WATCHED_MAX) throw error(`a connection may watch ${WATCHED_MAX} keys`)
+      if (watched.size + names.size > WATCHED_MAX) throw refusal(`a connection may watch ${WATCHED_MAX} keys`)
       const reads = new Reads(services.host, (await connection.client()).session)
       await reads.catchUp()
       await expireDueKeys(connection, [...names])

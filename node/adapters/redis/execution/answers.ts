@@ -12,8 +12,18 @@ import type { Blocked } from './waiters.ts'
 /** The operations that deliver pending entries again: those of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
 const REDELIVERIES: readonly Operation['type'][] = ['claim', 'claimIdle', 'retake']
 
-export function execAbort({ text }: ErrorReply): ErrorReply {
-  return new ErrorReply(`EXECABORT Transaction discarded because of: ${text}`)
+/** The reply to an EXEC whose commands were all queued, and then refused together. */
+export class ExecAbort extends ErrorReply {
+  readonly cause: ErrorReply
+
+  constructor(cause: ErrorReply) {
+    super(`EXECABORT Transaction discarded because of: ${cause.text}`)
+    this.cause = cause
+  }
+}
+
+export function execAbort(cause: ErrorReply): ExecAbort {
+  return cause instanceof ExecAbort ? cause : new ExecAbort(cause)
 }
 
 /** Returns the error reply if the state machine has rejected and rolled back the transaction's commands. */

@@ -12,6 +12,7 @@ import { findCommand } from '../../../keyspace/table.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { messageOfString } from '../mapping.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
+import { awaitLatePops } from './lost-pops.ts'
 import type { Planner, Step } from './planner.ts'
 import { readWithinBudget } from './read-budget.ts'
 import { noEntries } from './reads.ts'
@@ -72,6 +73,7 @@ export async function attempt(
             transactions,
             steps.flatMap((step) => step.messages),
             kind,
+            plan.hasPops ? (error, hasResult) => awaitLatePops(plan.connection, error, hasResult) : undefined,
           )
     const needsIds = stop !== undefined && ('needs' in stop || 'unloaded' in stop)
     if (needsIds && results.length === 0) {

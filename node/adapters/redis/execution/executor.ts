@@ -11,9 +11,10 @@ import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { ErrorReply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
-import type { Connection, Request } from '../command.ts'
+import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { execAbort, rejectionOf, replyOf } from './answers.ts'
 import type { Outcome } from './attempt.ts'
+import { pushBack, pushesOf } from './lost-pops.ts'
 import { Retries } from './retries.ts'
 import type { SharedListener } from './shared-pipelines.ts'
 import { Sharing } from './sharing.ts'
@@ -33,6 +34,8 @@ export interface Output {
   onBlocked(): void
   /** Begins an array reply, whose items are sent next. */
   beginArray(length: number): void
+  /** Whether the client no longer waits for the reply to its current command. */
+  isGone(isBlocking: boolean): boolean
   /** Resolves when the client has read enough of its replies. Returns undefined if there is no need to wait. */
   untilWritable(): Promise<void> | undefined
 }
@@ -91,14 +94,23 @@ export class Executor {
   async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
     const { applied, stopped, stop } = await this.#apply(raw, requests)
     let count = 0
-    for (const step of applied) {
-      const answer = replyOf(this.#connection, step)
-      const reply = answer instanceof Promise ? await answer : answer
-      this.#output.send(reply instanceof Blocked ? await this.#wait(raw, requests[count]!, reply) : reply)
-      count += step.count
-      // After the last reply the connection waits instead, so that a slow client does not keep the results in memory.
-      const writable = step === applied.at(-1) ? undefined : this.#output.untilWritable()
-      if (writable !== undefined) await writable
+    const pushes: Request[] = []
+    try {
+      for (const step of applied) {
+        const request = requests[count]!
+        const answer = replyOf(this.#connection, step)
+        const first = answer instanceof Promise ? await answer : answer
+        const reply = first instanceof Blocked ? await this.#wait(raw, request, first) : first
+        if ((request.command as PlannedCommand).isPop) this.#withholdIfGone(request, reply, pushes)
+        this.#output.send(reply)
+        count += step.count
+        // After the last reply the connection waits instead, so that a slow client does not keep the results in memory.
+        const writable = step === applied.at(-1) ? undefined : this.#output.untilWritable()
+        if (writable !== undefined) await writable
+      }
+    } finally {
+      if (pushes.length > 0)
+        await pushBack(this.#connection, pushes.reverse(), (client, next) => this.#apply(client, next))
     }
     this.#sharing.hasFailed = stop instanceof ErrorReply
     if (stop instanceof ErrorReply) {
@@ -107,6 +119,14 @@ export class Executor {
     }
     this.#window = Math.min(WINDOW_MAX, stopped === undefined ? 2 * this.#window : 2 * count)
     return count
+  }
+
+  /** If the client of a pop has gone, makes sure that the reply is not written, and adds the pushes that undo the pop. */
+  #withholdIfGone({ command, args }: Request, reply: Reply, pushes: Request[]): void {
+    if (!this.#output.isGone(command!.flags!.includes('blocking'))) return
+    const before = pushes.length
+    for (const push of pushesOf(this.#connection.services, args, reply)) pushes.push(push)
+    if (before === 0 && pushes.length > 0) this.#connection.hangUp('the client has gone before the reply to its pop')
   }
 
   async #transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {

@@ -32,22 +32,26 @@ export class UnknownOutcome extends Error {
   override readonly name = 'UnknownOutcome'
 }
 
-/** Rejects with an error reply if the transactions have too many keys or messages for one frame. */
+/**
+ * Rejects with an error reply if the transactions have too many keys or messages for one frame. If the outcome is
+ * unknown, `onUnknown` may wait for a late result, and returns whether it has come.
+ */
 export async function sendPipeline(
   redis: RedisServices,
   raw: RawClient,
   transactions: readonly RedisTransaction[],
   messages: readonly FrameMessage[] = [],
   attempt: Attempt = 'short',
+  onUnknown?: (error: MeshError, hasResult: () => boolean) => Promise<boolean>,
 ): Promise<PipelineResult> {
   const frame = frameOf(transactions, messages, attempt)
   const stallMs = attempt === 'short' ? 0 : redis.longAttemptLimits.stallMsMax
-  const result = await redis
-    .resultOf(raw.session, () => raw.sendPipeline(frame, stallMs))
-    .catch((thrown: unknown) => {
-      if (thrown instanceof MeshError && thrown.outcome !== 'not-applied') throw new UnknownOutcome(thrown.message)
-      throw thrown
-    })
+  const result = await redis.resultOf(raw.session, (hasResult) =>
+    raw.sendPipeline(frame, stallMs).catch(async (thrown: unknown) => {
+      if (!(thrown instanceof MeshError) || thrown.outcome === 'not-applied') throw thrown
+      if (!(await onUnknown?.(thrown, hasResult))) throw new UnknownOutcome(thrown.message)
+    }),
+  )
   if (result === undefined) throw new UnknownOutcome('this node has installed a checkpoint in place of the entry')
   return result
 }

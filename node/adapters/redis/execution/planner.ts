@@ -14,6 +14,7 @@ import {
   type Condition,
   deletesKey,
   isRead,
+  type KeyContent,
   type ListEnd,
   messageDestination,
   namesOf,
@@ -24,7 +25,7 @@ import {
 } from '../../../../wire/redis/operations.ts'
 import type { CommandResults, Result } from '../../../../wire/redis/results.ts'
 import type { Args } from '../../../keyspace/base/arguments.ts'
-import { error, quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
+import { quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
 import { nameOf } from '../../../keyspace/base/names.ts'
 import { ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
 import type {
@@ -38,7 +39,7 @@ import type {
   UnpredictedList,
 } from '../command.ts'
 import { clientReply, planResident } from '../resident/commands.ts'
-import type { Conversions } from '../resident/conversions.ts'
+import { CARRIED_BYTES_MAX, type Conversions } from '../resident/conversions.ts'
 import { Router } from '../resident/router.ts'
 import type { FrameMessage } from './frames.ts'
 import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, predict, UNREAD } from './predictions.ts'
@@ -88,7 +89,7 @@ export class Step {
   }
 }
 
-const tooManyValueBytes = error(
+const tooManyValueBytes = refusal(
   `a transaction may write ${limits.messageBytesMax} bytes, and each change of a hash writes all of its fields`,
 )
 
@@ -104,7 +105,11 @@ export class Planner implements Plan {
   readonly router: Router
   /** Whether the plan has a command that may write to in-memory keys. */
   hasRawWrites = false
-  readonly #carried: Conversions['carried'] | undefined
+  /** Whether the plan has a pop whose elements must be pushed back if the client has gone (lost-pops.ts). */
+  hasPops = false
+  /** The values from the log that are sent with each transaction on in-memory keys, and the size of one set of them. */
+  readonly #carried: readonly KeyContent[] | undefined
+  readonly #carriedBytes: number
   readonly #requests: readonly Request[]
   #next = 0
   #step = new Step()
@@ -131,7 +136,8 @@ export class Planner implements Plan {
     conversions?: Conversions,
   ) {
     this.router = new Router(connection, conversions?.forced)
-    this.#carried = conversions?.carried
+    this.#carried = conversions?.carried.size ? [...conversions.carried.values()] : undefined
+    this.#carriedBytes = conversions?.carriedBytes ?? 0
     this.connection = connection
     this.reads = reads
     this.#requests = requests
@@ -152,6 +158,7 @@ export class Planner implements Plan {
         this.#next = first
         return
       }
+      this.hasPops ||= (this.#requests[first]!.command as PlannedCommand).isPop === true
       this.steps.push(this.#step)
       this.#step = new Step()
       if (isLast) return
@@ -174,7 +181,7 @@ export class Planner implements Plan {
         if (!(thrown instanceof Dependency)) throw thrown
         const { redis } = this.connection.services.host
         if (redis.hasResidentKeys && redis.formOf(thrown.name) !== 'object') throw thrown
-        throw error(`${quoted(args[0])} cannot follow another change of the key '${thrown.name}' in one transaction`)
+        throw refusal(`${quoted(args[0])} cannot follow another change of the key '${thrown.name}' in one transaction`)
       }
       if (this.#valueBytes > limits.messageBytesMax) throw tooManyValueBytes
     }
@@ -183,7 +190,8 @@ export class Planner implements Plan {
 
   #hasCapacityFor(request: Request | undefined): boolean {
     if (request === undefined) return false
-    const isSmall = this.#bytes + request.bytes <= limits.frameBytesTarget
+    const mayCarry = (this.steps.length + 1) * this.#carriedBytes <= CARRIED_BYTES_MAX
+    const isSmall = mayCarry && this.#bytes + request.bytes <= limits.frameBytesTarget
     return this.#next === 0 || (isSmall && this.#messages + request.args.length <= limits.frameMessagesMax)
   }
 
@@ -241,8 +249,7 @@ export class Planner implements Plan {
     const { operations, conditions, commands } = step
     const number = commands.push(command) - 1
     if (number === 0) {
-      const contents = this.#carried && this.steps.length === 0 ? [...this.#carried.values()] : undefined
-      step.transaction = { operations, conditions, commands, contents, isStrict: this.isTransaction }
+      step.transaction = { operations, conditions, commands, contents: this.#carried, isStrict: this.isTransaction }
     }
     this.hasRawWrites ||= writes
     return () => step.commandResults!.replies[number] as Reply

@@ -49,7 +49,8 @@ export class ReplySize {
   constructor(max = REPLY_BYTES_MAX) {
     this.add = (bytes) => {
       this.bytes += ITEM_BYTES + bytes
-      if (this.bytes > max) throw new ReplyTooLarge(`ERR the reply would have more than ${max} bytes: ask for fewer`)
+      if (this.bytes > max)
+        throw new ReplyTooLarge(`REFUSED the reply would have more than ${max} bytes: ask for fewer`)
     }
   }
 }

@@ -127,7 +127,9 @@ export class Retries {
   async #prepare(reason: Reason, plan: Planner): Preparation {
     if (reason.type === 'entryFull') return undefined
     if (reason.type === 'conflict') return this.#afterConflict(reason.step, reason.condition, plan)
-    if (this.#watched === undefined) this.#requests = this.#requests.slice(0, 1)
+    // The later requests probably need the same value from the log, so they stay, and the value is sent with each.
+    const isValue = reason.type === 'resident' && this.#connection.services.host.redis.formOf(reason.name) === 'logged'
+    if (this.#watched === undefined && !isValue) this.#requests = this.#requests.slice(0, 1)
     try {
       if (reason.type === 'long') this.#long = identityOf(reason.step.commands)
       else if (reason.type === 'frozen') await this.#converter.untilUnfrozen(reason.name)

@@ -45,7 +45,7 @@ export class Sharing {
     let writes = false
     for (const request of requests) {
       const { command, args, bytes } = request
-      if (command!.flags?.includes('blocking')) return false
+      if (command!.flags?.includes('blocking') || (command as PlannedCommand).isPop) return false
       if (router.isResident(request, false)) {
         writes ||= command!.resident!.writes
         routed.push({

@@ -3,7 +3,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { missingPermission } from '../../../../wire/model/permissions.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
-import { error, memoryError, noLogin, quoted, Refusal, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
+import { memoryError, noLogin, quoted, Refusal, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
 import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
@@ -11,6 +11,7 @@ import type { ListenerKind } from '../../shared/broadcasts.ts'
 import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
 import { subcommands } from '../commands/subcommands.ts'
 import { messageOfString } from '../mapping.ts'
+import { KEY_EVENT_CHANNELS } from './key-events.ts'
 import { GLOB } from './subscriptions.ts'
 
 /** The size limit of a Pub/Sub message before machine version 7: the limit of a broadcast, minus encoding overhead. */
@@ -28,7 +29,7 @@ function forbidden(user: string, permission: 'publish' | 'subscribe', channel: B
 }
 
 function checkPattern(pattern: Buffer): void {
-  if (pattern.length > limits.nameBytesMax) throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
+  if (pattern.length > limits.nameBytesMax) throw refusal(`a pattern may have ${limits.nameBytesMax} bytes`)
 }
 
 /** Each confirmation is written as soon as its subscription exists, so that no message can overtake it. */
@@ -42,11 +43,13 @@ function subscribe(kind: ListenerKind): Command {
       const user = services.host.userOf(session)
       if (user === undefined) throw noLogin
       if (subscriptions.size + names.length > SUBSCRIPTIONS_MAX) {
-        throw error(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
+        throw refusal(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
       }
       const refused = memoryError(services.host.memoryLevel(), subscriptions.size + names.length, 'subscriptions')
       if (refused !== undefined) throw refused
       for (const name of names) {
+        // The events of a key need no permission for their channel, but the permission to see the key.
+        if (kind === 'channel' && KEY_EVENT_CHANNELS.includes(channelOf(name))) continue
         if (kind === 'pattern') checkPattern(name)
         else if (!services.host.may(session, 'subscribe', channelOf(name))) {
           services.host.auditOf(session)?.rejected({ action: 'listen', subject: channelOf(name) }, 'Forbidden')
@@ -54,7 +57,7 @@ function subscribe(kind: ListenerKind): Command {
         }
       }
       if (kind === 'pattern' && subscriptions.countWith(kind, names) > PATTERNS_MAX) {
-        throw error(`a connection may have ${PATTERNS_MAX} patterns`)
+        throw refusal(`a connection may have ${PATTERNS_MAX} patterns`)
       }
       for (const name of names) {
         subscriptions.add(kind, name, user)
@@ -129,7 +132,7 @@ function channels(kind: ListenerKind) {
 
 function subscribers(kind: ListenerKind) {
   return async (connection: Connection, args: Args): Promise<Reply> => {
-    if (args.length - 2 > SUBSCRIPTIONS_MAX) throw error(`a command may name ${SUBSCRIPTIONS_MAX} channels`)
+    if (args.length - 2 > SUBSCRIPTIONS_MAX) throw refusal(`a command may name ${SUBSCRIPTIONS_MAX} channels`)
     const names = args.slice(2).map(channelOf)
     const counts = await countsOf(connection, kind, [...new Set(names)])
     return names.flatMap((name, i) => [args[2 + i]!, counts.get(name) ?? 0])

@@ -3,9 +3,10 @@
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
 import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
-import type { AdapterHost } from '../../shared/adapter.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
+import type { Services } from '../command.ts'
 import { stringOf } from '../mapping.ts'
+import { KEY_EVENT_CHANNELS } from './key-events.ts'
 
 const PUSHES = { channel: 'message', shard: 'smessage', pattern: 'pmessage' } as const
 export const GLOB = 'glob '
@@ -13,13 +14,15 @@ export const GLOB = 'glob '
 export interface Subscriber {
   /** Whether the subscriber's user may receive the channel's messages. */
   may(channel: string): boolean
+  /** Whether the subscriber's user may see the key, and so may receive its events. */
+  maySee(name: string): boolean
   push(reply: Reply, bytes: number): void
   /** Closes the subscriber's connection. Redis has no other way to tell a subscriber that it has missed messages. */
   drop(reason: string): void
 }
 
 export class Subscriptions {
-  readonly #broadcasts: AdapterHost['broadcasts']
+  readonly #services: Pick<Services, 'host' | 'keyEvents'>
   readonly #subscriber: Subscriber
   /** For each subscription, the function that ends it. The key is the channel or pattern, decoded as Latin-1. */
   readonly #all: Record<ListenerKind, Map<string, () => void>> = {
@@ -28,8 +31,8 @@ export class Subscriptions {
     pattern: new Map(),
   }
 
-  constructor(broadcasts: AdapterHost['broadcasts'], subscriber: Subscriber) {
-    this.#broadcasts = broadcasts
+  constructor(services: Pick<Services, 'host' | 'keyEvents'>, subscriber: Subscriber) {
+    this.#services = services
     this.#subscriber = subscriber
   }
 
@@ -58,7 +61,7 @@ export class Subscriptions {
     if (this.#all[kind].has(text)) return
     const [own, subscriber] = [Buffer.from(bytes), this.#subscriber]
     const isPattern = kind === 'pattern'
-    const unlisten = this.#broadcasts.listen({
+    const unlisten = this.#services.host.broadcasts.listen({
       kind,
       name: isPattern ? GLOB + text : channelOf(own),
       user,
@@ -71,7 +74,30 @@ export class Subscriptions {
       },
       missed: () => subscriber.drop('a subscriber may have missed messages of another node'),
     })
-    this.#all[kind].set(text, unlisten)
+    const unlistenToKeys = kind === 'shard' ? undefined : this.#listenToKeys(own, isPattern)
+    this.#all[kind].set(text, () => {
+      unlisten()
+      unlistenToKeys?.()
+    })
+  }
+
+  /** Events are always on, so only a subscription that asks for them by name gets them, and `PSUBSCRIBE *` does not. */
+  #listenToKeys(name: Buffer, isPattern: boolean): (() => void) | undefined {
+    const text = name.toString('latin1')
+    if (!text.startsWith('__key')) return undefined
+    const channels = KEY_EVENT_CHANNELS.filter((each) =>
+      isPattern ? matchesGlob(name, Buffer.from(each)) : each === text,
+    )
+    if (channels.length === 0) return undefined
+    const subscriber = this.#subscriber
+    const start = isPattern ? [PUSHES.pattern, name] : [PUSHES.channel]
+    return this.#services.keyEvents.listen({
+      channels: new Set(channels),
+      deliver(channel, key, keyName) {
+        if (subscriber.maySee(keyName)) subscriber.push(new Aggregate('push', [...start, channel, key]), key.length)
+      },
+      missed: () => subscriber.drop('a subscriber has missed events of keys'),
+    })
   }
 
   remove(kind: ListenerKind, bytes: Buffer): void {

@@ -16,12 +16,14 @@ import { rawCommandOf } from './router.ts'
 
 /** The commands that the adapter implements itself, although node/keyspace/ also has them for use in scripts. */
 const OWN = /^(S?PUBLISH|XREAD|PING|ECHO|TIME)$/
+/** The commands whose reply is the only copy of the list elements that they remove. Moves keep theirs in another list. */
+const POPS = /^B?(LPOP|RPOP|LMPOP)$/
 
 export function withResidentCommands(own: Commands): Map<string, Command> {
   const commands = new Map(Object.entries(own))
   for (const [name, resident] of keyspaceCommands) {
     const command = commands.get(name) ?? residentOnly(name, resident)
-    if (!OWN.test(name)) commands.set(name, { ...command, resident })
+    if (!OWN.test(name)) commands.set(name, { ...command, resident, ...(POPS.test(name) && { isPop: true }) })
   }
   return commands
 }

@@ -22,7 +22,7 @@ import { hasOneListOrStream } from './router.ts'
  * their number and size. Further values are moved into memory instead.
  */
 const CARRYING_STOPS_MAX = 16
-const CARRIED_BYTES_MAX = 4 * 1024 * 1024
+export const CARRIED_BYTES_MAX = 4 * 1024 * 1024
 /** The most strings and bytes in one piece, when a queue or stream is copied into memory piece by piece. */
 const PIECE_ITEMS = 8_192
 const PIECE_BYTES = 512 * 1024
@@ -52,6 +52,10 @@ export class Conversions {
     this.#connection = connection
     this.#reads = reads
     this.#ports = ports
+  }
+
+  get carriedBytes(): number {
+    return this.#carriedBytes
   }
 
   /** Resolves when the key's conversion has ended or stalled. */

@@ -1,6 +1,6 @@
 /** DEL, EXPIRE and PERSIST for keys of any kind, and the deletion of lists and streams whose TTL has ended. */
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import type { Result } from '../../../../wire/redis/results.ts'
+import type { KeyEvent, Result } from '../../../../wire/redis/results.ts'
 import { precondition } from '../../commands/result.ts'
 import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
@@ -18,7 +18,7 @@ export function del({ context, session }: WriteScope, { name }: Operation<'delet
   return removeKey(context, session, name)
 }
 
-function removeKey(context: ApplyContext, session: Session, name: string): Result<'delete'> {
+function removeKey(context: ApplyContext, session: Session, name: string, event: KeyEvent = 'del'): Result<'delete'> {
   const { state } = context
   const kind = visibleKindOf(state, name)
   if (kind === 'other') return wrongKind
@@ -36,6 +36,7 @@ function removeKey(context: ApplyContext, session: Session, name: string): Resul
     if (isIdleList(state, queue) && state.blockedPops.countOn(name) === 0) deleteQueue(state, queue)
   }
   if (valueAt(state, name) !== undefined) writeValue(context, name, undefined)
+  if (count > 0 && kind !== 'value') state.keyWatcher?.removed(name, event)
   return { count }
 }
 
@@ -84,7 +85,7 @@ export function expireKey(context: ApplyContext, object: Queue | Stream): number
   const isDeletable =
     object instanceof Stream ? keyStateOf(object).expiresInUse || !hasDependents(state, object) : listLength(object) > 0
   const { name } = object
-  if (isDeletable) removeKey(context, state.detached, name)
+  if (isDeletable) removeKey(context, state.detached, name, 'expired')
   const remains = object instanceof Stream ? state.streams.has(name) : listLength(object) > 0
   if (isDeletable && !remains) {
     context.effects.push({ type: 'keyExpired', kind: object instanceof Stream ? 'stream' : 'list', name })

@@ -11,12 +11,14 @@ import { ErrorReply } from '../../../keyspace/base/replies.ts'
 import { emptyValue, typeOf, type Value } from '../../../keyspace/values/value.ts'
 import type { State } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
-import { describe, visibleKindOf } from '../commands/keys.ts'
+import { describe, listLength, visibleKindOf } from '../commands/keys.ts'
 import { residentBytesOf } from '../directory.ts'
 import { isEmptiedList, keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 
 /** The estimated memory of one draft, without its name and value. */
 const DRAFT_BYTES = 200
+/** What MEMORY USAGE counts for an element of a list on disk. Most queues do not record the sizes of their messages. */
+const QUEUED_ELEMENT_BYTES = 100
 
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -223,10 +225,20 @@ export function checkedName(key: string, database: number, bytesMax?: number): s
   try {
     return nameOfKey(key, database, bytesMax)
   } catch (thrown) {
-    throw thrown instanceof ErrorReply ? new Abort('Validation', thrown.text.replace(/^ERR /, '')) : thrown
+    throw thrown instanceof ErrorReply ? new Abort('Validation', thrown.text.replace(/^REFUSED /, '')) : thrown
   }
 }
 
 export function isPresent({ value, logged }: Draft): boolean {
   return value !== undefined || (logged !== undefined && logged !== 'other')
+}
+
+/** The result of MEMORY USAGE. A key on disk counts as an empty key in memory, and its size on disk. */
+export function sizeOf(state: State, draft: Draft): number | undefined {
+  const { name, value, logged, row } = draft
+  if (!isPresent(draft)) return undefined
+  if (logged === undefined) return heapOf(name, value)
+  const overhead = heapOf(name, '')
+  if (logged === 'list') return overhead + QUEUED_ELEMENT_BYTES * listLength(state.queues.get(name)!)
+  return overhead + (logged === 'stream' ? Math.round(state.streams.get(name)!.partitions[0]!.bytes) : row!.bytes)
 }

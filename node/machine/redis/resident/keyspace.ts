@@ -7,7 +7,7 @@ import { isRead } from '../../../../wire/redis/operations.ts'
 import type { Publication } from '../../../../wire/redis/results.ts'
 import { hasArity } from '../../../keyspace/base/arguments.ts'
 import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
-import { error, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
+import { error, Refusal, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
 import {
   Abort,
   BYTES_PER_UNIT,
@@ -34,7 +34,7 @@ import type { Session, State } from '../../state/state.ts'
 import { describe, isSharedName } from '../commands/keys.ts'
 import { objectAt } from '../rules/key-names.ts'
 import type { Budget } from './budgets.ts'
-import { checkedName, type Draft, Drafts, Interruption, isPresent } from './drafts.ts'
+import { checkedName, type Draft, Drafts, Interruption, isPresent, sizeOf } from './drafts.ts'
 import { keyCount, namesWithPrefix, scanKeys } from './key-scan.ts'
 import { hashReply } from './script-digest.ts'
 import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
@@ -184,6 +184,7 @@ export class TransactionKeyspace implements Keyspace {
       if (args === this.#command!.args) this.#outputBytes += BYTES_PER_UNIT * (this.meter.used - used)
       return reply
     } catch (thrown) {
+      if (thrown instanceof Refusal && !this.#state.rules.marksRefusals) return error(thrown.text.replace(/^\w+ /, ''))
       if (thrown instanceof ErrorReply) return thrown
       throw thrown
     }
@@ -259,6 +260,10 @@ export class TransactionKeyspace implements Keyspace {
     if (logged !== undefined && logged !== type) throw wrongType
     const described = describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
     return (described.shadowed ?? described).length
+  }
+
+  sizeOf(key: string): number | undefined {
+    return sizeOf(this.#state, this.#draftOf(key))
   }
 
   expiryOf(key: string): number | undefined {
