@@ -16,6 +16,7 @@ import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { BudgetShare } from '../shared/request-budget.ts'
 import { ClientDetails } from './client-details.ts'
 import { type DeferredArguments, ProtocolError, RequestTooLarge } from './codec/reader.ts'
+import { slicesOf } from './codec/slices.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
 import { enqueue, QUEUED } from './commands/transactions.ts'
@@ -178,6 +179,7 @@ export class RedisConnection implements Connection {
         this.#writeOwed()
         this.#socket.replies.array(length)
       },
+      sendInSlices: (reply) => this.#withoutPushes(() => this.#sendInSlices(reply)),
       isGone: (isBlocking) => !this.#socket.isConnected || this.#hasGivenUp || (isBlocking && this.#hasInputEnded),
       untilWritable: () => this.#untilWritable(),
     })
@@ -487,7 +489,21 @@ export class RedisConnection implements Connection {
     }
   }
 
+  async #sendInSlices(reply: Reply): Promise<void> {
+    this.#socket.setStall(undefined)
+    this.#writeOwed()
+    for (const slice of slicesOf(reply)) {
+      if ('length' in slice) this.#socket.replies.array(slice.length)
+      else this.#socket.replies.write(slice.items)
+      await this.#untilWritable()
+      if (!this.#slice.isOver) continue
+      await nextTurn(systemClock)
+      this.#slice.begin()
+    }
+  }
+
   async #withoutPushes(write: () => Promise<void>): Promise<void> {
+    if (this.#pushes !== undefined) return write()
     const replies: Reply[] = []
     this.#pushes = { replies, bytes: 0 }
     await write().finally(() => {

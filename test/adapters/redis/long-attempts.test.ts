@@ -75,8 +75,10 @@ it('A long script keeps its place in a pipeline and in a transaction, and its la
   ])
   await redis.watch(key)
   expect(repliesOf(await redis.multi().eval(append, 1, key).get(key).exec())).toEqual([4, 'abcb'])
-  const numbers = await redis.eval('local all = {} for i = 1, 200000 do all[i] = i end return all', 0)
-  expect(numbers).toEqual(Array.from({ length: 200_000 }, (_, i) => i + 1))
+  const large = "local all = {} for i = 1, 200005 do all[i] = ARGV[1] .. i end return {1, all, 'end'}"
+  const whole = [1, Array.from({ length: 200_005 }, (_, i) => `ü${i + 1}`), 'end']
+  expect(await redis.eval(large, 0, 'ü')).toEqual(whole)
+  expect(repliesOf(await redis.multi().eval(large, 0, 'ü').get(key).exec())).toEqual([whole, 'abcb'])
 })
 
 it('A lock loses none of its time during a long script', async () => {

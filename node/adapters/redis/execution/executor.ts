@@ -11,6 +11,7 @@ import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { ErrorReply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
+import { isLong } from '../codec/slices.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { execAbort, rejectionOf, replyOf } from './answers.ts'
 import type { Outcome } from './attempt.ts'
@@ -34,6 +35,8 @@ export interface Output {
   onBlocked(): void
   /** Begins an array reply, whose items are sent next. */
   beginArray(length: number): void
+  /** Sends a long array in parts, and lets the node do other work between them. */
+  sendInSlices(reply: Reply): Promise<void>
   /** Whether the client no longer waits for the reply to its current command. */
   isGone(isBlocking: boolean): boolean
   /** Resolves when the client has read enough of its replies. Returns undefined if there is no need to wait. */
@@ -102,7 +105,8 @@ export class Executor {
         const first = answer instanceof Promise ? await answer : answer
         const reply = first instanceof Blocked ? await this.#wait(raw, request, first) : first
         if ((request.command as PlannedCommand).isPop) this.#withholdIfGone(request, reply, pushes)
-        this.#output.send(reply)
+        if (isLong(reply)) await this.#output.sendInSlices(reply)
+        else this.#output.send(reply)
         count += step.count
         // After the last reply the connection waits instead, so that a slow client does not keep the results in memory.
         const writable = step === applied.at(-1) ? undefined : this.#output.untilWritable()
@@ -136,7 +140,9 @@ export class Executor {
     if (stop !== undefined) return this.#output.send(NO_ARRAY)
     this.#output.beginArray(requests.length)
     for (const answer of applied[0]!.answers) {
-      this.#output.send((await replyOf(this.#connection, applied[0]!, answer)) as Reply)
+      const reply = (await replyOf(this.#connection, applied[0]!, answer)) as Reply
+      if (isLong(reply)) await this.#output.sendInSlices(reply)
+      else this.#output.send(reply)
       await this.#output.untilWritable()
     }
   }
