@@ -40,6 +40,9 @@ import { changeNothing, readTransactions } from './transactions.ts'
 
 type RedisPartition = Readonly<Pick<Partition, 'segments' | 'unindexed' | 'indexedEnd' | 'countFrom' | 'offsetLeaving'>>
 
+/** After a long script, a read goes through the log if the last entry is older than this. */
+const STALL_MS_MIN = 100
+
 export class RedisView {
   readonly #state: State
 
@@ -56,6 +59,9 @@ export class RedisView {
     const session = state.sessions.get(id)
     if (session === undefined) return undefined
     const now = this.#now(wallMs)
+    // The time since the last entry may include a stall, which only the leader can take out of machine time (ADR 67).
+    const mayHaveStalled = state.rules.hasLongAttempts && residentOf(state).expensiveUntilMs > state.timeMs
+    if (mayHaveStalled && now.nowMs - state.timeMs > STALL_MS_MIN) return { results: [], needsLog: true }
     const result = readTransactions(state, session, now, transactions, seed)
     const isDue = ({ name }: { readonly name: string }) => this.#isDue(name, now)
     const mayBeExpired = transactions.some(

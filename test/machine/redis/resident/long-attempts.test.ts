@@ -39,6 +39,17 @@ it('A read that exceeds the budget of a replica goes through the log', () => {
   }
 })
 
+it('After a long attempt, a read goes through the log if the time since the last entry may include the stall', () => {
+  const { world, machine, client, run } = residentScene(new World())
+  const readLater = (ms: number) => machine.redis.read(client.session, [multi('PTTL lock')], machine.wallMs + ms)!
+  run('SET lock 1 PX 600000')
+  expect(readLater(5_000).needsLog).toBeFalsy()
+  run(rounds(1))
+  expect([readLater(50).needsLog, readLater(5_000).needsLog].map(Boolean)).toEqual([false, true])
+  world.advance(60_000)
+  expect(readLater(5_000).needsLog).toBeFalsy()
+})
+
 it('An operator can lower the limit, and each changed key counts toward it', () => {
   const { attempt, setLimit } = residentScene(new World())
   setLimit('redisScriptUnits', 2_000_000)
