@@ -266,7 +266,10 @@ function download(server, route) {
 async function until(what, holds) {
   const deadline = Date.now() + WAIT_SECONDS_MAX * 1000
   while (!(await holds())) {
-    expect(Date.now() < deadline, `timeout: ${what}\n${[...children].map(({ printed }) => printed.slice(-2_000)).join('\n')}`)
+    expect(
+      Date.now() < deadline,
+      `timeout: ${what}\n${[...children].map(({ printed }) => printed.slice(-2_000)).join('\n')}`,
+    )
     await sleep(100)
   }
 }

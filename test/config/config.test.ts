@@ -56,7 +56,7 @@ describe('parseNodeOptions', () => {
       segmentBytes: 33_554_432,
       diskReserveBytes: 268_435_456,
       loopbackOnly: true,
-      machineVersionMax: 7,
+      machineVersionMax: 8,
     })
   })
 

@@ -6,6 +6,7 @@
 import { expect, it } from 'vitest'
 import { frameworksOf } from '../../../node/machine/redis/frameworks/state.ts'
 import { heapOf } from '../../../node/machine/redis/resident/drafts.ts'
+import { storeOf } from '../../../node/machine/redis/rules/key-names.ts'
 import { LATER_QUOTAS, type Quota, quotaNouns } from '../../../wire/model/quotas.ts'
 import { fc, runs } from '../../support/property.ts'
 import { Consumers } from '../kafka/groups/consumers.ts'
@@ -67,10 +68,12 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
   const consumers = new Consumers(new Chooser(seed), () => machine, ['s', 'c'])
   const { session } = world.open({ user: 'ann', isLocal: true })
   const overrun = () => machine.inspect((state) => frameworksOf(state).overruns.get('ann') ?? 0)
+  const keys = () => machine.inspect((state) => storeOf(state)?.compacted?.values ?? 0)
+  const hasPopped = () => machine.inspect(({ memory, timeMs }) => memory.hasJustPopped('ann', timeMs))
   for (let step = 0; step < STEPS; step++) {
     if (random.chance(0.1)) limit(drawQuotas(random, drawn), random.oneOf('ann', 'ann', 'bob'))
     world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1
-    const overrunBefore = overrun()
+    const [overrunBefore, keysBefore] = [overrun(), keys()]
     const [before, { quotas }] = [machine.users.usage('ann'), machine.users.get('ann')!]
     const [frames, transaction, sender] = [kafka.draw(), redis.withIds(redis.transaction()), random.oneOf(ann, bob)]
     const pipeline = pipelineFrame(sender, [transaction, redis.residentTransaction()], 300)
@@ -87,7 +90,8 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     // A worker's bookkeeping may exceed them by 7.5 %, and by the memory of those records.
     for (const quota of STRICT) {
       const hasReserve = quota === 'redisKeys' || quota === 'redisBytes'
-      if (hasReserve && overrun() > overrunBefore) continue
+      // A record in an existing key may need no more memory, and still make its user the key's owner.
+      if (hasReserve && (overrun() > overrunBefore || (hasPopped() && keys() <= keysBefore))) continue
       const recorded = quota === 'redisKeys' ? overrunBefore / heapOf('', '') : overrunBefore
       const granted = quotas[quota] ?? Infinity
       const most = hasReserve ? 1.075 * granted + recorded : granted

@@ -1,7 +1,7 @@
 /** Draws random Redis transactions, encodes them, and tells the machine the ids that it has sealed. */
 import { encodeSection } from '../../../node/keyspace/section.ts'
 import { type Effect, idAt, isMarker, type Machine, type StreamRange } from '../../../node/machine/index.ts'
-import { encodePipeline } from '../../../wire/frames/pipeline.ts'
+import { type Attempt, encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import {
@@ -25,6 +25,7 @@ export function pipelineFrame(
   sender: Sender & { sequence: number },
   transactions: readonly RedisTransaction[],
   size = 2,
+  attempt: Attempt = 'short',
 ): Extract<TestFrame, { kind: 'publish' }> {
   const messages = transactions
     .flatMap(({ operations }) => operations)
@@ -41,7 +42,7 @@ export function pipelineFrame(
     sizes: messages.length > 0 ? messages.map(() => size) : [0],
     attributes: messages.length > 0 ? messages.map(({ type, name }) => (type === 'put' ? { key: name } : {})) : {},
     pipeline: transactions.some((each) => each.commands ?? each.contents)
-      ? encodeSection(transactions)
+      ? encodeSection(transactions, attempt)
       : encodePipeline(transactions),
   }
 }

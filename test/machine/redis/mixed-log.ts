@@ -45,13 +45,14 @@ export function withRandomPipelines(log: readonly LogEntry[], more?: MoreFrames)
     while (random.chance(0.5)) transactions.splice(random.oneOf(1, 2), 0, client.residentTransaction())
     if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
     const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }
-    frames.push(
-      encodeFrameFor(
-        machine.version,
-        entries.length,
-        known?.attachment === undefined ? opening(entries.length + 1) : pipelineFrame(sender, transactions, 900),
-      ),
-    )
+    const attempt = random.oneOf('short', 'short', 'short', 'long', 'reduced')
+    let frame: TestFrame = pipelineFrame(sender, transactions, 900, attempt)
+    if (known?.attachment === undefined) frame = opening(entries.length + 1)
+    else if (random.chance(0.03)) {
+      const command = { type: 'setLimit', limit: 'redisScriptUnits', value: random.oneOf(2_000, null, null) } as const
+      frame = { kind: 'control', ...sender, seen: sender.sequence - 1, command }
+    }
+    frames.push(encodeFrameFor(machine.version, entries.length, frame))
     for (const frame of more?.(machine, generateId(entries.length + 1, frames.length)) ?? [])
       frames.push(encodeFrame(frame))
     entries.push(encodeEntry(readStamp(view), frames))

@@ -22,6 +22,7 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
   const missing = new Set([
     ...['applied', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
     ...['object to list', 'object to stream', 'logged to resident', 'overrun', 'credit', 'requeue'],
+    ...['long', 'long applied', 'long LimitExceeded', 'reduced applied'],
   ])
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, scene] = [new Chooser(seed), residentScene()]
@@ -39,10 +40,14 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
       const [rows, formsBefore] = [machine.inspect(rowsOf), forms()]
       // The twin of the world does not run this read.
       machine.redis.read(scene.client.session, [transaction], machine.wallMs)
-      const { stop, commands } = random.pick(senders).pipeline(transaction)
+      // With such a low limit, ordinary commands exceed their attempts.
+      if (random.chance(0.05)) scene.setLimit('redisScriptUnits', random.oneOf(500, 2_000, 1e9, 1e9))
+      const attempt = random.oneOf('short', 'short', 'short', 'long', 'reduced')
+      const { stop, commands } = random.pick(senders).pipelineAs(attempt, transaction)
       const refusal = stop ?? commands?.[0]?.rejection
       if (refusal !== undefined) expectEqual(machine.inspect(rowsOf), rows)
-      missing.delete(refusal === undefined ? 'applied' : 'code' in refusal ? refusal.code : Object.keys(refusal)[0]!)
+      const outcome = refusal === undefined ? 'applied' : 'code' in refusal ? refusal.code : Object.keys(refusal)[0]!
+      missing.delete(attempt === 'short' ? outcome : `${attempt} ${outcome}`)
       for (const [i, form] of forms().entries()) missing.delete(`${formsBefore[i]} to ${form}`)
     }
   })

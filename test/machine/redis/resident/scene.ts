@@ -1,7 +1,7 @@
 /** A machine with short forms for raw Redis commands, scripts and conversions. */
 import { ErrorReply, Status } from '../../../../node/keyspace/base/replies.ts'
 import { residentBytes } from '../../../../node/machine/redis/directory.ts'
-import { ATTEMPT_FLAGS, type Attempt, FLAGS_AT } from '../../../../wire/frames/pipeline.ts'
+import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import type { LimitName } from '../../../../wire/model/cluster-limits.ts'
 import type { QuotaChanges } from '../../../../wire/model/quotas.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
@@ -23,21 +23,21 @@ export function residentScene(given?: World, version?: number) {
   const { world, client, configure, ready } = scene(given, version)
   const { machine } = world
   const connect = (sender: Client) => {
-    const frameOf = (...transactions: RedisTransaction[]) => {
-      const frame = pipelineFrame(sender, transactions)
+    const frameAs = (kind: Attempt, transactions: RedisTransaction[]) => {
+      const frame = pipelineFrame(sender, transactions, undefined, kind)
       sender.sequence += frame.topics.length
       return frame
     }
-    const pipeline = (...transactions: RedisTransaction[]) => pipelineResultOf(world.apply(frameOf(...transactions)))!
+    const frameOf = (...transactions: RedisTransaction[]) => frameAs('short', transactions)
+    const pipelineAs = (kind: Attempt, ...transactions: RedisTransaction[]) =>
+      pipelineResultOf(world.apply(frameAs(kind, transactions)))!
+    const pipeline = (...transactions: RedisTransaction[]) => pipelineAs('short', ...transactions)
     const send = (transaction: RedisTransaction) => outcomeOf(pipeline(transaction))
-    const attempt = (kind: Attempt, ...commands: Command[]) => {
-      const frame = frameOf(multi(...commands))
-      frame.pipeline![FLAGS_AT] = ATTEMPT_FLAGS[kind]
-      return outcomeOf(pipelineResultOf(world.apply(frame))!)
-    }
+    const attempt = (kind: Attempt, ...commands: Command[]) => outcomeOf(pipelineAs(kind, multi(...commands)))
     return {
       frameOf,
       pipeline,
+      pipelineAs,
       send,
       /** As the adapter does, follows a short attempt with a long one if that is needed. */
       run(...commands: Command[]) {

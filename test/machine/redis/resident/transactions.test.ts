@@ -13,7 +13,7 @@ import { outcomeOf, residentScene } from './scene.ts'
 const push: Operation = { type: 'push', name: 'own.jobs', end: 'left', count: 1 }
 const MIB = 1024 * 1024
 /** Each read of a string of 1 MiB costs over 1 % of a script's budget, and takes no time. */
-const [LARGE, READ_LARGE] = [`SETRANGE large ${MIB - 1} x`, `MGET${' large'.repeat(50)}`]
+const [LARGE, READ_LARGE] = [`SETRANGE large ${MIB - 1} x`, `MGET${' large'.repeat(18)}`]
 
 it('A resent frame applies once', () => {
   const { world, frameOf, read } = residentScene()
@@ -128,7 +128,10 @@ describe('A transaction is undone', () => {
       [cause, []],
       [`pcall(function() ${cause} end)`, [push]],
     ] as const) {
-      const { commands, stop } = ann.pipeline({ ...multi('EXPIRE own.k 9', script(...lines, last)), operations })
+      const { commands, stop } = ann.pipelineAs('reduced', {
+        ...multi('EXPIRE own.k 9', script(...lines, last)),
+        operations,
+      })
       expect(stop ?? commands![0]!.rejection).toMatchObject(expected)
       expect(commands?.[0]?.published).toBeUndefined()
       expect(ann.read(...reads)).toEqual([2, '1', 1, 1, 1, -1, 7])
@@ -158,8 +161,11 @@ describe('A transaction is undone', () => {
   })
 
   it('if its commands together do too much work', () => {
-    const { run, read } = residentScene(new World())
-    expect(run(...Array(500).fill(LARGE))).toHaveProperty('message', expect.stringContaining('work units'))
+    const { attempt, read } = residentScene(new World())
+    expect(attempt('reduced', ...Array(500).fill(LARGE))).toHaveProperty(
+      'message',
+      expect.stringContaining('work units'),
+    )
     expect(read('DBSIZE')).toEqual([0])
   })
 
@@ -181,14 +187,16 @@ it('Transactions share the budget of their entry, and the rest applies when it i
   run(LARGE)
   expect(machine.isExpensive(world.entries.at(-1)!)).toBe(false)
   const expensive = multi(script(call('INCR n')), READ_LARGE)
-  const frames = [frameOf(...Array(5).fill(expensive)), frameOf(multi('INCR later'))]
+  const frames = [frameOf(...Array(9).fill(expensive)), frameOf(multi('INCR later'))]
   const effects = world.apply(...frames)
-  expect(pipelineResultOf(effects)!.results).toHaveLength(2)
+  expect(pipelineResultOf(effects)!.results).toHaveLength(5)
   expect(typesOf(effects)).toContain('gap')
-  expect(read('MGET n later')).toEqual([['2', null]])
-  expect(machine.isExpensive(world.entries.at(-1)!)).toBe(true)
+  expect(read('MGET n later')).toEqual([['5', null]])
   world.apply(frames[1]!)
-  expect(read('MGET n later')).toEqual([['2', '1']])
+  expect(read('MGET n later')).toEqual([['5', '1']])
+  run(READ_LARGE, READ_LARGE)
+  run(LARGE)
+  expect(machine.isExpensive(world.entries.at(-1)!)).toBe(true)
 })
 
 it('KEYS and SCAN omit forbidden names, and see the changes of their script', () => {
@@ -223,9 +231,10 @@ it.for(['SET k ?', 'HSET k f ?', 'SADD k ?', 'ZADD k ? a', 'RPUSH k ?', 'XADD k 
   },
 )
 
-it('A script may work longer than a command if it writes in between, but not if it only reads', () => {
-  const { run } = residentScene(new World())
-  const slowly = (command: string) => run(script(`for i = 1, 5 do for j = 1, 6e6 do end ${call(command)} end`))
+it('A reduced attempt may work longer than a command if it writes in between, but not if it only reads', () => {
+  const { run, attempt } = residentScene(new World())
+  const slowly = (command: string) =>
+    attempt('reduced', script(`for i = 1, 5 do for j = 1, 6e6 do end ${call(command)} end`))
   expect(slowly('GET n')).toMatchObject({ message: expect.stringContaining('20000000 work units') })
   expect([slowly('INCR n'), run('GET n')]).toEqual([[null], ['5']])
 })
