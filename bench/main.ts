@@ -1,5 +1,5 @@
 /**
- * `npm run bench`: measures a three-node cluster on this machine, as docs/reference/benchmarks.md defines. Each row gets
+ * `npm run bench`: measures a three-node cluster on this machine, as bench/METHOD.md defines. Each row gets
  * a new cluster, and every role runs in its own process. Results are printed as Markdown on standard output, progress
  * on standard error.
  */

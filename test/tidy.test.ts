@@ -46,6 +46,8 @@ const documents = [
   'CHANGELOG.md',
   'CONTRIBUTING.md',
   'bench/README.md',
+  'bench/METHOD.md',
+  'bench/WORKLOADS.md',
   'jepsen-lite/README.md',
   ...markdownIn('docs'),
 ]

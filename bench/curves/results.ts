@@ -1,4 +1,4 @@
-/** The figures of all curves: kept in figures.json, and drawn as curves.svg for docs/reference/benchmarks.md. */
+/** The figures of all curves: kept in figures.json, and drawn as curves.svg. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { describeMachine } from '../stats/system.ts'

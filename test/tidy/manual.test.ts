@@ -6,6 +6,7 @@ import { checkLinks } from './documents.ts'
 import { readText } from './sources.ts'
 
 const WORDS_MAX = 28_000
+const UPGRADE_STEPS = 'docs/operations/upgrade.md'
 
 function pagesIn(folder: string): string[] {
   const files = readdirSync(path.join(import.meta.dirname, '../..', folder), { recursive: true, encoding: 'utf8' })
@@ -22,7 +23,7 @@ it('the pages that a user reads from front to back have at most 28,000 words', (
     'README.md',
     ...pagesIn('docs/guide'),
     ...pagesIn('docs/migrate').filter((page) => page !== 'docs/migrate/from-bullmq.md'),
-    ...pagesIn('docs/operations'),
+    ...pagesIn('docs/operations').filter((page) => page !== UPGRADE_STEPS),
     'bench/README.md',
   ]
   const total = pages.reduce((sum, page) => sum + wordsOf(page), 0)
@@ -34,11 +35,21 @@ it.each([
   ['docs/guide/README.md', 'docs/guide'],
   ['docs/README.md', 'docs/migrate'],
   ['docs/operations/README.md', 'docs/operations'],
+  [UPGRADE_STEPS, 'docs/upgrade'],
   ['docs/reference/README.md', 'docs/reference'],
 ])('%s links to every page of %s', (index, folder) => {
   const links = [...readText(index).matchAll(/\]\(([^)#]+)/g)]
   const linked = links.map(([, target]) => path.posix.join(path.posix.dirname(index), target!))
   expect(pagesIn(folder).filter((page) => page !== index && !linked.includes(page))).toEqual([])
+})
+
+it.each([
+  ['docs/MONITORING.md', '# Monitoring'],
+  ['docs/operations/monitoring.md', '## Alerts'],
+  ['docs/operations/recovery.md', '## Diverged script results'],
+  ['docs/migrate/from-redis.md', '## Move your data'],
+])('%s keeps the heading "%s", to which errors or alerts of releases lead', (page, heading) => {
+  expect(readText(page).split('\n')).toContain(heading)
 })
 
 // The packaging check does the same with a real tarball, which takes a build. Here, `files` is read as plain paths.

@@ -42,3 +42,8 @@ it('the manual has the machine version of each release, and of this build', () =
     expect(protocol).toContain(`| machine | ${machineVersion} | ${version} | \``)
   expect(protocol).toContain(`| machine | ${MACHINE_VERSION} | `)
 })
+
+it('each release after the first has a page on upgrading to it, and so has this build', () => {
+  const versions = [...RELEASES.slice(1).map(({ version }) => version), packageVersion().split('-')[0]]
+  expect(markdownIn('docs/upgrade').sort()).toEqual(versions.map((version) => `docs/upgrade/${version}.md`).sort())
+})
