@@ -21,6 +21,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { isError } from '../wire/error-text.ts'
+import { isMap } from './base/options.ts'
 import { isThenable } from './base/timeouts.ts'
 import { MessagingMetrics } from './tracing/metrics.ts'
 import type {
@@ -265,7 +266,7 @@ function withContext<O extends Traceable>(
   const isReadable = options === undefined || options === null || typeof options === 'object'
   const headers = traceIn(own, from)
   if (!isReadable || (headers === undefined && from === undefined)) return options
-  const given = options?.headers instanceof Map ? Object.fromEntries(options.headers) : options?.headers
+  const given = isMap(options?.headers) ? Object.fromEntries(options.headers) : options?.headers
   // Headers that have their own `traceparent` stay unchanged. So do invalid headers, which the client then rejects.
   if (given !== undefined && given !== null && (typeof given !== 'object' || 'traceparent' in given)) return options
   // By default, the client copies the trace headers of the message being handled to each outgoing message. Set them to

@@ -339,6 +339,11 @@ export function isOptions(value: unknown): value is Readonly<Record<string, unkn
   return Object.getPrototypeOf(value) === Object.prototype || tagOf(value) === 'Object'
 }
 
+/** Like `instanceof Map`, but also true for a Map of another realm, such as Jest's. */
+export function isMap(value: unknown): value is Map<string, never> {
+  return typeof value === 'object' && value !== null && tagOf(value) === 'Map'
+}
+
 function kindOf(value: unknown): string {
   if (typeof value !== 'object') return `a ${typeof value}`
   const tag = tagOf(value)

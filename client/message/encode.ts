@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { encodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
-import { defined, isOptions } from '../base/options.ts'
+import { defined, isMap, isOptions } from '../base/options.ts'
 import { type Trace, withTrace } from '../tracing/trace-context.ts'
 
 /**
@@ -62,7 +62,7 @@ function checkTyped(body: unknown, contentType: string): void {
 }
 
 function checkedFields(headers: Headers): Headers {
-  const fields = headers instanceof Map ? Object.fromEntries(headers) : headers
+  const fields = isMap(headers) ? Object.fromEntries(headers) : headers
   if (!isOptions(fields))
     throw new MeshError('Validation', 'options.headers must be an object with a value for each name')
   return fields

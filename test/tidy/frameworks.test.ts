@@ -1,4 +1,5 @@
 /** The state machine's rules for single job frameworks are frozen, and stay in one folder (ADR 64). */
+import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { importsOf, isIn, readSources } from './sources.ts'
 
@@ -20,4 +21,14 @@ it('the other files use the rules through their index', () => {
   const inner = (file = '') => isIn(file, FOLDER) && file !== `${FOLDER}/index.ts`
   const importers = others.filter((source) => importsOf(source).some(({ file }) => inner(file)))
   expect(importers.map(({ path }) => path).sort()).toEqual(COUNTERS.toSorted())
+})
+
+it('the constants are those of release 0.5.0', () => {
+  // The records in test/releases cannot reach the large bounds among them.
+  const files = [...readSources().values()].filter(({ path }) => isIn(path, FOLDER))
+  const constants = files.flatMap(({ tree }) => tree.text.match(/(?<=\bconst )[A-Z_]+ = [\d/'].*/g) ?? []).sort()
+  expect([constants.length, createHash('sha1').update(constants.join()).digest('hex')]).toEqual([
+    42,
+    '9aaa47786372416e9feacaa54b95e1e56eb24a7f',
+  ])
 })

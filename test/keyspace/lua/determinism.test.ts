@@ -20,9 +20,7 @@ function play(engine: Engine, source: string): string {
   const script = engine.compile(source, source, host.meter)
   const result = orAbort(() => engine.run({ ...script, sha: 'sha' }, ['key'], ['arg'], host, false))
   const record = { source, result, units: host.meter.used, compileUnits: script.compileUnits }
-  return JSON.stringify(record, (key, value) =>
-    key === 'resource' ? undefined : typeof value === 'bigint' ? `${value}n` : value,
-  )
+  return JSON.stringify(record, (_, value) => (typeof value === 'bigint' ? `${value}n` : value))
 }
 
 describe('a script', () => {

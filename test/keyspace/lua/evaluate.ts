@@ -13,11 +13,11 @@ export function evaluate(source: string, units?: number, keyspace = newKeyspace(
   return orAbort(() => keyspace.run(['EVAL', source, '0'], false, new Meter(units)))
 }
 
-export function orAbort<Result>(work: () => Result): Result | Abort {
+export function orAbort<Result>(work: () => Result): Result | Pick<Abort, 'code' | 'message'> {
   try {
     return work()
   } catch (thrown) {
-    if (thrown instanceof Abort) return thrown
+    if (thrown instanceof Abort) return { code: thrown.code, message: thrown.message }
     throw thrown
   }
 }

@@ -146,7 +146,7 @@ describe('the sandbox', () => {
     const script = engine.compile('sha', 'return tostring({})', new Meter())
     const run = (image = script.image) => orAbort(() => engine.run({ ...script, image }, [], [], newKeyspace(), false))
     const before = run()
-    expect(run({ ...script.image, heap: script.image.heap.map(() => 0x70) })).toBe(interpreterFault)
+    expect(run({ ...script.image, heap: script.image.heap.map(() => 0x70) })).toEqual({ ...interpreterFault })
     expect(run()).toBe(before)
   })
 })

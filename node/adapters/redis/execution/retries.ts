@@ -1,6 +1,6 @@
 /**
  * Plans and sends a connection's requests until the first one has a result. An attempt that applies nothing ends with a
- * `Reason`, and one method for each reason prepares the next attempt.
+ * `Reason`, from which `#prepare` sets up the next attempt.
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
@@ -125,21 +125,38 @@ export class Retries {
   }
 
   async #prepare(reason: Reason, plan: Planner): Preparation {
-    if (reason.type === 'entryFull') return undefined
-    if (reason.type === 'conflict') return this.#afterConflict(reason.step, reason.condition, plan)
-    // The later requests probably need the same value from the log, so they stay, and the value is sent with each.
-    const isValue = reason.type === 'resident' && this.#connection.services.host.redis.formOf(reason.name) === 'logged'
-    if (this.#watched === undefined && !isValue) this.#requests = this.#requests.slice(0, 1)
-    try {
-      if (reason.type === 'long') this.#long = identityOf(reason.step.commands)
-      else if (reason.type === 'frozen') await this.#converter.untilUnfrozen(reason.name)
-      else if (reason.type === 'dependency') await this.#converter.force(reason.name)
-      else if (reason.type === 'resident')
-        await this.#converter.provide(reason.name, reason.transaction, plan.router.isStale)
-      return undefined
-    } catch (thrown) {
-      return { applied: [], stopped: ALONE, stop: replyTo(thrown) }
+    switch (reason.type) {
+      case 'entryFull':
+        return undefined
+      case 'rejectedTogether':
+        return this.#sendAlone()
+      case 'conflict':
+        return this.#afterConflict(reason.step, reason.condition, plan)
+      case 'resident':
+        return this.#provide(reason.name, reason.transaction, plan)
+      case 'dependency':
+        this.#sendAlone()
+        return outcomeOf(this.#converter.force(reason.name))
+      case 'frozen':
+        this.#sendAlone()
+        return outcomeOf(this.#converter.untilUnfrozen(reason.name))
+      case 'long':
+        this.#long = identityOf(reason.step.commands)
+        return this.#sendAlone()
+      default:
+        return reason satisfies never
     }
+  }
+
+  /** Leaves the later requests of a pipeline for the next one. Those of an EXEC stay together. */
+  #sendAlone(): undefined {
+    if (this.#watched === undefined) this.#requests = this.#requests.slice(0, 1)
+  }
+
+  #provide(name: string, transaction: RedisTransaction | undefined, plan: Planner): Preparation {
+    // The later requests probably need the same value from the log, so they stay, and the value is sent with each.
+    if (this.#connection.services.host.redis.formOf(name) !== 'logged') this.#sendAlone()
+    return outcomeOf(this.#converter.provide(name, transaction, plan.router.isStale))
   }
 
   /** A write takes the key's lock, so that the retries of this node's connections do not keep defeating each other. */
@@ -171,6 +188,14 @@ export class Retries {
     if (stop instanceof ErrorReply) throw stop
     return applied.length === 0 ? [] : (await read!()).entries
   }
+}
+
+/** A failed conversion becomes the error reply of the first request. */
+function outcomeOf(conversion: Promise<unknown>): Preparation {
+  return conversion.then(
+    () => undefined,
+    (thrown: unknown) => ({ applied: [], stopped: ALONE, stop: replyTo(thrown) }),
+  )
 }
 
 function endingOf({ applied: [step], stop }: Outcome): Ending {
