@@ -1,4 +1,4 @@
-/** Runs each row of the table of calls in docs/reference/permissions.md, with its permissions and without each of them. */
+/** Runs each row of the table of calls in docs/reference/permissions-by-call.md, with its permissions and without each of them. */
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { handlers } from '../../../../node/adapters/kafka/handlers.ts'
@@ -48,7 +48,7 @@ function requirementsOf(cell: string): Requirement[] {
   })
 }
 
-const page = readFileSync(new URL('../../../../docs/reference/permissions.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../../docs/reference/permissions-by-call.md', import.meta.url), 'utf8')
 const rows = tableRows(page, 'Protocol')!.flatMap(([protocol, calls, needs]) =>
   calls!.split(', ').map((call) => ({
     protocol: protocol!,
