@@ -39,6 +39,9 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       get isReady() {
         return replica.ready
       },
+      get leader() {
+        return replica.role.leader
+      },
       catchUp: () =>
         replica.barrier().then(
           () => {},

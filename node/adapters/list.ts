@@ -1,12 +1,12 @@
 /**
- * The protocol adapters of a node. The key of an entry is the adapter's name, one lowercase word. It names the node
+ * The protocol adapters of a node. The key of an entry is the adapter's name, in camel case. It names the node
  * option, the flags of `meshmq start` and `meshmq dev`, the entry in /status and the connection gauge.
  *
  * The command line reads this list at every start, so a definition imports its adapter's code only in `load`.
  */
 import { amqp } from './amqp/definition.ts'
 import { kafka } from './kafka/definition.ts'
-import { redis } from './redis/definition.ts'
+import { redis, redisSentinel } from './redis/definition.ts'
 import { sqs } from './sqs/definition.ts'
 
 export const adapters = {
@@ -30,4 +30,10 @@ export const adapters = {
    * such port.
    */
   redis,
+  /**
+   * Opens a port at which clients of Redis Sentinel find the leader's Redis port: `{ listen: 'host:port', advertise:
+   * 'host:port' }`. The usual port is 26379. It needs the option `redis`. Flags: `--redis-sentinel`,
+   * `--redis-sentinel-advertise`, `--redis-sentinel-masters`. Default: no such port.
+   */
+  redisSentinel,
 }

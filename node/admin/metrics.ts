@@ -12,6 +12,7 @@ import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import { type MemoryStatus, memoryLevels } from '../../wire/model/management/memory.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
+import { snakeCase } from '../base/option-names.ts'
 import { nextTurn } from '../base/time-slice.ts'
 import type { Totals } from '../machine/index.ts'
 import { addBucket } from './bucket-metrics.ts'
@@ -130,7 +131,7 @@ export class NodeMetrics {
     for (const [name, adapter] of Object.entries(adapters)) {
       addGauge(
         scrape,
-        `meshmq_${name}_connections`,
+        `meshmq_${snakeCase(name)}_connections`,
         `Connections on the ${name} port of this node`,
         adapter.connections,
       )

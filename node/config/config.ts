@@ -47,7 +47,7 @@ export interface AdapterOptions {
 export type OptionChecks = Readonly<Record<string, (value: unknown) => string | undefined>>
 
 /** The adapters whose options are accepted, by name. */
-type KnownAdapters = Readonly<Record<string, { readonly options?: OptionChecks }>>
+type KnownAdapters = Readonly<Record<string, { readonly options?: OptionChecks; readonly needs?: string }>>
 
 /** The options of a node other than those of its adapters. `NodeOptions` in node/index.ts has both. */
 export interface BaseNodeOptions {
@@ -379,6 +379,10 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
   if (problem !== undefined) throw new MeshError('Validation', problem)
   if (!loopbackOnly) requireCredentials(options)
   for (const [name, { listen }] of Object.entries(adapters)) {
+    const { needs } = knownAdapters[name]!
+    if (needs !== undefined && !Object.hasOwn(adapters, needs)) {
+      throw new MeshError('Validation', `${needs}: must be set, because ${name} needs that port`)
+    }
     if (isLoopbackHost(listen.host) || options.tokens.length > 0) continue
     throw new MeshError('Validation', `tokens: must hold at least one, because ${name}.listen is beyond loopback`)
   }

@@ -4,6 +4,7 @@ import path from 'node:path'
 import process from 'node:process'
 import { it } from 'vitest'
 import { useCluster } from '../adapters/redis/cluster.ts'
+import { runThroughFailover } from './failover.ts'
 import { runProgram } from './run-program.ts'
 
 /** `node scripts/install-programs.js celery` puts it here. */
@@ -21,4 +22,8 @@ it.for(programs)('%s', async (name, { expect, signal }) => {
     signal,
   )
   expect(stdout).toMatch(/passed\n$/)
+})
+
+it('Celery and BullMQ find the new leader through the sentinels', async ({ signal }) => {
+  await runThroughFailover({ 'celery-app.py': PYTHON, 'bullmq-app.mjs': process.execPath }, signal)
 })

@@ -8,6 +8,7 @@ import { it } from 'vitest'
 import { REDIS_PORT, useCluster } from '../adapters/redis/cluster.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { runThroughFailover } from './failover.ts'
 import { runProgram } from './run-program.ts'
 
 /** `node scripts/install-programs.js job-frameworks` installs them. */
@@ -30,4 +31,8 @@ it.for(programs)('%s', async (name, { expect, signal }) => {
   const node = mesh.node(mesh.ids[programs.indexOf(name) % 3]!)
   const output = await runProgram(interpreters[path.extname(name)]!, path.join(folder, name), node, signal)
   expect(output).toMatch(/passed\n$/)
+})
+
+it('RQ and Sidekiq find the new leader through the sentinels', async ({ signal }) => {
+  await runThroughFailover({ 'rq-app.py': interpreters['.py']!, 'sidekiq-app.rb': interpreters['.rb']! }, signal)
 })

@@ -47,7 +47,12 @@ const everything = {
   image: { repository: 'example.com/meshmq', tag: '1.0', pullPolicy: 'Always', pullSecrets: ['pull'] },
   replicas: 5,
   secretName: 'logins',
-  protocols: { amqp: { enabled: false }, kafka: { advertise: 'mq.example.com:9092' }, sqs: { enabled: false } },
+  protocols: {
+    amqp: { enabled: false },
+    kafka: { advertise: 'mq.example.com:9092' },
+    sqs: { enabled: false },
+    redisSentinel: { enabled: true, masters: ['jobs', 'results'] },
+  },
   service: { type: 'LoadBalancer', annotations: { 'example.com/internal': 'true' } },
   tls: { secretName: 'certificate' },
   persistence: { size: '1Ti', storageClass: 'fast' },
@@ -95,6 +100,7 @@ describe('the chart', { timeout: MINUTES }, () => {
     [{ resources: { limits: { memory: '2GB' } } }, 'memory'],
     [{ resources: { limits: null } }, 'limits'],
     [{ protocols: { kafak: { enabled: false } } }, 'kafak'],
+    [{ protocols: { redis: { enabled: false }, redisSentinel: { enabled: true } } }, 'needs protocols.redis'],
     [{ serviceMonitor: { enabled: true } }, 'serviceMonitor.tokenSecretName must name a Secret'],
     [{ extraEnv: [{ name: 'NODE_OPTIONS', value: '' }] }, 'must not set NODE_OPTIONS'],
   ])('refuses %j', (values, text) => {
@@ -117,12 +123,16 @@ describe('the chart', { timeout: MINUTES }, () => {
       container.args!.map((arg) => Object.entries(inPod).reduce((text, [from, to]) => text.replaceAll(from, to!), arg)),
     )
     expect(Object.values(config.cluster)).toEqual([0, 1, 2, 3, 4].map((i) => `wss://mq-${i}.mq-members.shop.svc:7101`))
-    expect(Object.keys(config.adapters)).toEqual(['kafka', 'redis'])
+    expect(Object.keys(config.adapters)).toEqual(['kafka', 'redis', 'redisSentinel'])
+    expect(config.adapters).toMatchObject({
+      redis: { advertise: 'mq-4.mq-members.shop.svc:6379' },
+      redisSentinel: { advertise: 'mq-4.mq-members.shop.svc:26379', masters: ['jobs', 'results'] },
+    })
     expect(config).toMatchObject({ tls: { cert, key, ca }, adapters: { kafka: { advertise: 'mq.example.com:9092' } } })
     const probes = [container.startupProbe, container.livenessProbe, container.readinessProbe]
     expect(probes.map((probe) => probe!.httpGet!.scheme)).toEqual(['HTTPS', 'HTTPS', 'HTTPS'])
     const services = objects.filter(({ kind }) => kind === 'Service')
-    expect(services[1].spec.ports.map(({ port }: { port: number }) => port)).toEqual([7101, 9092, 6379])
+    expect(services[1].spec.ports.map(({ port }: { port: number }) => port)).toEqual([7101, 9092, 6379, 26379])
     const { selector, endpoints } = objects.find(({ kind }) => kind === 'ServiceMonitor').spec
     expect(selector.matchLabels).toEqual(services[0].metadata.labels)
     expect(endpoints).toMatchObject([{ port: services[0].spec.ports[0].name, scheme: 'https' }])

@@ -26,6 +26,11 @@ protocols:
     enabled: true
   redis:
     enabled: true
+  # The sentinel port, 26379. It needs no login, and names the pods, so its clients must run inside of Kubernetes.
+  redisSentinel:
+    enabled: false
+    # The names under which clients ask for the master.
+    masters: [mymaster]
 
 service:
   type: ClusterIP

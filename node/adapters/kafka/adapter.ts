@@ -1,9 +1,9 @@
 /** The Kafka adapter: turns each accepted socket into a connection, and tells the cluster where clients reach this node. */
 import type { Socket } from 'node:net'
-import { MeshError } from '../../../wire/errors.ts'
 import { atMostEvery, systemClock } from '../../base/clock.ts'
-import { formatHostPort, type HostPort, isLoopbackHost } from '../../config/address.ts'
+import { formatHostPort, type HostPort } from '../../config/address.ts'
 import type { AdapterHost, ProtocolHandler } from '../shared/adapter.ts'
+import { requireAdvertised } from '../shared/advertise.ts'
 import { Brokers } from './brokers.ts'
 import { KafkaConnection } from './connection.ts'
 import type { KafkaOptions } from './options.ts'
@@ -21,10 +21,7 @@ class KafkaHandler implements ProtocolHandler {
 
   constructor(host: AdapterHost<KafkaOptions>) {
     const { config, options } = host
-    if (options.advertise === undefined && !isLoopbackHost(config.adapters.kafka!.listen.host)) {
-      const why = 'kafka.listen is beyond loopback, and clients connect to the address that the node tells them'
-      throw new MeshError('Validation', `kafka.advertise: must be set, because ${why}`)
-    }
+    requireAdvertised(config, 'kafka', options.advertise)
     const throttled = new Map<string, Services['warn']>()
     const warn: Services['warn'] = (message, fields) => {
       const log =

@@ -7,12 +7,13 @@
 import { createHash } from 'node:crypto'
 import { MeshError } from '../../../wire/errors.ts'
 import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
-import { every, pause, systemClock } from '../../base/clock.ts'
+import { pause, systemClock } from '../../base/clock.ts'
 import { parseHostPort } from '../../config/address.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import { keepAdvertised } from '../shared/advertise.ts'
 
 const PROTOCOL = 'kafka'
-/** How often a node checks that the cluster has its address, milliseconds. */
+/** How often a request checks whether any broker has advertised its address, milliseconds. */
 const POLL_MS = 100
 /**
  * A stopping node appends this suffix to its advertised address, so that the cluster still knows which broker the node
@@ -83,16 +84,9 @@ export class Brokers {
     }
   }
 
-  /** Advertises this node's address, and advertises it again whenever the cluster has marked the node as lost. */
   start(address: string): void {
-    const { cluster, config, publicFacts } = this.#host
     this.#address = address
-    this.#stopPolling = every(systemClock, POLL_MS, () => {
-      const isKnown = cluster
-        .endpoints(PROTOCOL)
-        .some((each) => each.isRunning && each.node === config.id && each.address === address)
-      if (!isKnown && publicFacts.version >= STREAMS_VERSION) cluster.advertise(PROTOCOL, address)
-    })
+    this.#stopPolling = keepAdvertised(this.#host, PROTOCOL, address)
   }
 
   /** Marks this node's address as stopped, so that the other nodes direct clients elsewhere. */

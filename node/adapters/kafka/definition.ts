@@ -1,9 +1,8 @@
 /** The Kafka adapter's entry in the list of adapters. */
 
 import type { Adapter } from '../shared/adapter.ts'
+import { checkAddress } from '../shared/definition.ts'
 import type { KafkaOptions } from './options.ts'
-
-const ADDRESS = /^(\[[\da-f:.]+\]|[\w.-]{1,240}):\d{1,5}$/i
 
 export const kafka: Adapter<KafkaOptions> = {
   protocol: 'Kafka',
@@ -11,10 +10,7 @@ export const kafka: Adapter<KafkaOptions> = {
   schemes: { plain: 'PLAINTEXT', tls: 'SSL' },
   defaultPort: 9092,
   options: {
-    advertise: (value) =>
-      typeof value === 'string' && ADDRESS.test(value) && Number(value.split(':').at(-1)) < 65_536
-        ? undefined
-        : 'must be host:port',
+    advertise: checkAddress,
     autoCreateTopics: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),
     partitions: (value) =>
       Number.isInteger(value) && Number(value) >= 1 ? undefined : 'must be a whole number from 1 on',

@@ -2,7 +2,9 @@
 
 import type { Socket } from 'node:net'
 import { atMostEvery, backgroundClock, systemClock } from '../../base/clock.ts'
+import { formatHostPort, type HostPort } from '../../config/address.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
+import { keepAdvertised, requireAdvertised } from '../shared/advertise.ts'
 import { MemoryBudget } from '../shared/memory-budget.ts'
 import { listClients } from './client-list.ts'
 import type { Services } from './command.ts'
@@ -12,8 +14,11 @@ import { LongAttempts } from './execution/long-attempts.ts'
 import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
+import type { RedisOptions } from './options.ts'
 import { KeyEvents } from './pubsub/key-events.ts'
+import { encodeRejection } from './rejection.ts'
 import { NODE_REQUEST_BYTES_MAX } from './request-queue.ts'
+import { DATA_PROTOCOL, untilHandedOver } from './sentinel/topology.ts'
 import { NODE_BACKLOG_BYTES_MAX } from './socket.ts'
 import { Statistics } from './statistics.ts'
 
@@ -21,11 +26,14 @@ const LOG_INTERVAL_MS = 1_000
 /** Each node numbers its connections in a range of its own, so that CLIENT LIST shows no id twice. */
 const IDS_PER_NODE = 1e12
 
-export function createHandler(host: AdapterHost): ProtocolHandler {
+export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler {
+  const hasSentinel = host.config.adapters.redisSentinel !== undefined
+  if (hasSentinel) requireAdvertised(host.config, 'redis', host.options.advertise)
   const connections = new Set<RedisConnection>()
   const stop = new AbortController()
   const services: Services = {
     host,
+    hasSentinel,
     commands,
     connections,
     requestBudget: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
@@ -45,17 +53,23 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
   let lastId = IDS_PER_NODE * Object.keys(host.config.cluster).filter((id) => id < host.config.id).length
   host.redisClients.serve((user) => listClients(connections, user))
   return {
+    start(address: HostPort): void {
+      if (!hasSentinel) return
+      const advertised = host.options.advertise ?? formatHostPort(address)
+      stop.signal.addEventListener('abort', keepAdvertised(host, DATA_PROTOCOL, advertised))
+    },
     serve(socket: Socket): void {
       const connection = new RedisConnection(socket, services, ++lastId, backlogs)
       services.statistics.connections++
       connections.add(connection)
       void connection.ended.then(() => connections.delete(connection))
     },
-    encodeRejection({ reason, message }: ConnectionRejection): string {
+    encodeRejection(rejection: ConnectionRejection): string {
       services.statistics.rejectedConnections++
-      return `-${reason === 'connection-limit' ? 'LOADING max number of clients reached:' : 'REFUSED'} ${message}\r\n`
+      return encodeRejection(rejection)
     },
     async drain(graceMs: number): Promise<void> {
+      if (hasSentinel) await untilHandedOver(host)
       stop.abort()
       await Promise.all([...connections].map((connection) => connection.shutDown(graceMs)))
     },

@@ -24,6 +24,8 @@ import type { Statistics } from './statistics.ts'
 /** What all connections of a node share. */
 export interface Services {
   readonly host: AdapterHost
+  /** Whether the node has a sentinel port, so that its clients can find another node by themselves. */
+  readonly hasSentinel: boolean
   /** All commands, by their names in upper case. */
   readonly commands: ReadonlyMap<string, Command>
   readonly connections: { readonly size: number }

@@ -24,7 +24,7 @@ import { execAbort } from './execution/answers.ts'
 import { Executor } from './execution/executor.ts'
 import { UnknownOutcome } from './execution/frames.ts'
 import type { SharedListener } from './execution/shared-pipelines.ts'
-import { ConnectionLogin } from './login.ts'
+import { ConnectionLogin, HTTP_WORDS } from './login.ts'
 import { type Denial, denialOf } from './permissions.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
 import { RequestQueue } from './request-queue.ts'
@@ -51,11 +51,6 @@ const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
  */
 const GIVE_UP_MS = 250
 const KEEP_ALIVE_MS = 300_000
-/**
- * Words that reveal an HTTP request. Any web page can send such a request to loopback, and the lines of its body would
- * otherwise run as Redis inline commands.
- */
-const HTTP_WORDS = new Set(['POST', 'HOST:'])
 
 export class RedisConnection implements Connection {
   readonly services: Services
@@ -354,6 +349,9 @@ export class RedisConnection implements Connection {
   /** Called when no request is left to run. */
   #finish(): void {
     this.budget.set(0)
+    // Sentinel clients look for another master only when their connection closes.
+    const { hasSentinel, host } = this.services
+    if (this.#writer.takeLoading() && hasSentinel && !host.cluster.isReady) this.#isClosing = true
     if (this.#isClosing || this.#hasInputEnded || !this.#socket.hasMoreInput) this.#writeOwed()
     if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     this.#socket.flush()

@@ -21,6 +21,11 @@ const URL_PREFIX = /^\w+:\/\/\S*: /
 const wrongPassword = new ErrorReply('WRONGPASS invalid username-password pair or user is disabled.')
 /** The codes with which a login fails at a node that is stopping. */
 const STOPPING: readonly ErrorCode[] = ['Closed', 'Draining', 'Connection', 'SessionLost']
+/**
+ * Words that reveal an HTTP request. Any web page can send such a request to loopback, and the lines of its body would
+ * otherwise run as Redis inline commands.
+ */
+export const HTTP_WORDS = new Set(['POST', 'HOST:'])
 
 export class ConnectionLogin {
   readonly #host: AdapterHost

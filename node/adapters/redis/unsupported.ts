@@ -12,10 +12,8 @@ const reasons: readonly (readonly [commands: RegExp, reason: string])[] = [
   [/^(MOVE|SWAPDB)$/, 'a key stays in its database; write it to the other one, and delete it here'],
   [/^(XACKDEL|XDELEX)$/, 'use XACK and XDEL in a MULTI'],
   [/^WAIT/, 'every write that has a reply is on the disks of a majority already'],
-  [
-    /^(CLUSTER|SENTINEL|READONLY|READWRITE|ROLE|REPLICAOF|SLAVEOF|FAILOVER)$/,
-    'connect to any node as to a single server',
-  ],
+  [/^SENTINEL$/, "this is the Redis port; the option 'redisSentinel' opens a sentinel port"],
+  [/^(CLUSTER|READONLY|READWRITE|REPLICAOF|SLAVEOF|FAILOVER)$/, 'connect to any node as to a single server'],
   [/^ACL$/, "use 'meshmq user'"],
   [
     /^(RESTORE(-ASKING)?|MIGRATE|DUMP|P?SYNC)$/,

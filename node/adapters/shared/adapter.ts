@@ -34,10 +34,16 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   readonly defaultPort: number
   /** Whether `meshmq dev` opens this adapter's port even without the adapter's flag. New adapters leave this unset. */
   readonly isDevDefault?: boolean
+  /** The name of an adapter without which this one cannot run. `meshmq dev` opens that adapter's port too. */
+  readonly needs?: string
+  /** Whether the port accepts plain connections even if the node requires TLS. */
+  readonly acceptsPlain?: boolean
   /** Validates the fields of the node option other than `listen`. All of them are optional. */
   readonly options?: OptionChecks
   /** Help texts for the address fields of the adapter's option. Each gets a flag, such as `--kafka-advertise`. */
   readonly addressFlags?: Readonly<Record<string, string>>
+  /** Likewise for the fields that are lists of names. */
+  readonly listFlags?: Readonly<Record<string, string>>
   /** Imports the adapter's code. Called only on a node that has the adapter's option. */
   load(): Promise<{ createHandler(host: AdapterHost<Options>): ProtocolHandler }>
 }
@@ -54,6 +60,8 @@ export interface Cluster {
   readonly id: string
   /** Whether the node is a member and knows a leader. */
   readonly isReady: boolean
+  /** The id of the leader, if the node knows one. */
+  readonly leader: string | undefined
   /**
    * Resolves when the replica has applied all that was confirmed before the call (ReadIndex). Rejects with MeshError
    * NoQuorum.

@@ -106,7 +106,13 @@ export class TcpServer {
       const message = `this port takes only connections with TLS: write ${adapter.schemes.tls}://`
       reject(socket, { reason: 'tls-required', message })
     }
-    const gate = new TlsGate({ certificates, handshakeTimeoutMs, logger, serve, refuse })
+    const gate = new TlsGate({
+      certificates,
+      handshakeTimeoutMs,
+      logger,
+      serve,
+      refuse: adapter.acceptsPlain ? serve : refuse,
+    })
     return (socket) => gate.admit(socket)
   }
 }

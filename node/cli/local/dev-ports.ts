@@ -1,7 +1,9 @@
 /** The ports of the cluster that `meshmq dev` starts. All of them are checked before the first node starts. */
+
 import { createServer } from 'node:net'
 import { MeshError } from '../../../wire/errors.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
+import { kebabCase } from '../../base/option-names.ts'
 import { printNote } from '../io/output.ts'
 
 export const DEFAULT_PORT = 7101
@@ -32,7 +34,9 @@ export async function refuseUsedPorts({ port, nodes }: DevPorts): Promise<void> 
 export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterList): Promise<Map<string, number>> {
   const { nodes, port } = flags
   const portFlagOf = (name: string) => flags[`${name}Port`] as number | undefined
-  const isRequested = (name: string) => flags[name] === true || portFlagOf(name) !== undefined
+  const hasFlag = (name: string) => flags[name] === true || portFlagOf(name) !== undefined
+  const needed = Object.entries(adapters).map(([name, { needs }]) => hasFlag(name) && needs)
+  const isRequested = (name: string) => hasFlag(name) || needed.includes(name)
   const isImplied = (name: string) => !isRequested(name) && adapters[name]!.isDevDefault && port === DEFAULT_PORT
   const names = Object.keys(adapters)
   const chosen = new Map<string, number>()
@@ -40,7 +44,7 @@ export async function chooseAdapterPorts(flags: DevPortFlags, adapters: AdapterL
     const { defaultPort, protocol } = adapters[name]!
     const first = portFlagOf(name) ?? defaultPort
     const problem = findOverlap(first, nodes, [port, ...chosen.values()]) ?? (await findProblem(first, nodes))
-    const advice = `choose others with --${name}-port`
+    const advice = `choose others with --${kebabCase(name)}-port`
     if (problem === undefined) chosen.set(name, first)
     else if (isRequested(name)) throw new MeshError('Precondition', `${problem}: ${advice}`)
     else printNote(`no ${protocol}, because ${problem}: ${advice}`)

@@ -4,6 +4,7 @@
  *
  * A node that dies is reported but not restarted, so that users can observe the failover.
  */
+
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -12,6 +13,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import type { NodeStatus } from '../../admin/index.ts'
+import { kebabCase } from '../../base/option-names.ts'
 import { shellWord } from '../../base/shell-word.ts'
 import { readTextFile } from '../../base/text-file.ts'
 import { isOrigin } from '../../config/address.ts'
@@ -46,8 +48,8 @@ export function addDevCommand(program: Command, adapters: AdapterList = builtInA
   for (const [name, { clients, defaultPort, isDevDefault }] of Object.entries(adapters)) {
     const implied = isDevDefault ? ' (default without --port)' : ''
     command
-      .option(`--${name}`, `open ports for ${clients}, from ${defaultPort} up${implied}`)
-      .option(`--${name}-port <port>`, `like --${name}, from this port up`, parsePort)
+      .option(`--${kebabCase(name)}`, `open ports for ${clients}, from ${defaultPort} up${implied}`)
+      .option(`--${kebabCase(name)}-port <port>`, `like --${kebabCase(name)}, from this port up`, parsePort)
   }
   command
     .option('--data <dir>', 'where the nodes keep their data', path.join('data', 'dev'))
@@ -96,7 +98,7 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
     const location = ['--listen', new URL(url).host, '--data', path.join(data, id)]
     const origins = (options.origin ?? []).flatMap((origin) => ['--origin', origin])
     const tls = Object.entries(certificate ?? {}).flatMap(([part, file]) => [`--tls-${part}`, file])
-    const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${name}`, `127.0.0.1:${first + i}`])
+    const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${kebabCase(name)}`, `127.0.0.1:${first + i}`])
     const more = [...origins, ...tls, ...secret, ...listeners, '--log-level', options.logLevel]
     return new NodeProcess(id, ['start', '--id', id, ...location, '--cluster', cluster, ...more])
   })
@@ -217,7 +219,8 @@ function describeAdapters(
 ): string[] {
   return Object.entries(adapters).map(([name, { clients, schemes }]) => {
     const first = firstPorts.get(name)
-    if (first === undefined) return `${clients}: off; enable with --${name} or --${name}-port <port>`
+    if (first === undefined)
+      return `${clients}: off; enable with --${kebabCase(name)} or --${kebabCase(name)}-port <port>`
     const ports = Array.from({ length: nodes }, (_, i) => first + i)
     return `${clients}: ${tls ? schemes.tls : schemes.plain}://127.0.0.1:${ports.join(', ')}`
   })

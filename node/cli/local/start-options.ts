@@ -40,7 +40,7 @@ export interface StartCommandOptions {
   readonly bucketLocalBytes?: number
   readonly logLevel?: string
   readonly json?: boolean
-  /** The `host:port` values of the adapters' flags, by flag name, such as `amqp` for `--amqp`. */
+  /** The values of the adapters' flags, by flag name, such as `amqp` for `--amqp`. */
   readonly [adapter: string]: unknown
 }
 
@@ -76,8 +76,8 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
       localBytes: options.bucketLocalBytes,
     }),
   }
-  for (const [name, { addressFlags = {} }] of Object.entries(adapters)) {
-    const flags = Object.keys(addressFlags).map((field) => [
+  for (const [name, { addressFlags, listFlags }] of Object.entries(adapters)) {
+    const flags = Object.keys({ ...addressFlags, ...listFlags }).map((field) => [
       field,
       `${name}${field[0]!.toUpperCase()}${field.slice(1)}`,
     ])

@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
+import { kebabCase } from '../../base/option-names.ts'
 import { outliveOutput } from '../io/output.ts'
 import { collectList, collectMembers, collectTokens, logLevelOption } from '../io/parse.ts'
 import { parseSize } from '../io/size.ts'
@@ -41,9 +42,13 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
       collectTokens,
     )
     .option('--origin <origin>', 'browser origin that may connect; comma-separated or repeated', collectList)
-  for (const [name, { clients, protocol, addressFlags = {} }] of Object.entries(adapters)) {
-    command.option(`--${name} <host:port>`, `where the node listens for ${clients} (${protocol})`)
-    for (const [field, help] of Object.entries(addressFlags)) command.option(`--${name}-${field} <host:port>`, help)
+  for (const [name, { clients, protocol, addressFlags = {}, listFlags = {} }] of Object.entries(adapters)) {
+    const flag = `--${kebabCase(name)}`
+    command.option(`${flag} <host:port>`, `where the node listens for ${clients} (${protocol})`)
+    for (const [field, help] of Object.entries(addressFlags)) command.option(`${flag}-${field} <host:port>`, help)
+    for (const [field, help] of Object.entries(listFlags)) {
+      command.option(`${flag}-${field} <name>`, `${help}; comma-separated or repeated`, collectList)
+    }
   }
   command
     .option('--tls-cert <file>', "this node's certificate; turns on TLS for clients, peers and HTTP")

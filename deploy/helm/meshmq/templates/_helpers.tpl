@@ -1,9 +1,9 @@
 {{/* The ports of the enabled protocols, as a list of `name` and `port`. */}}
 {{- define "meshmq.adapterPorts" -}}
 {{- $ports := list -}}
-{{- range $name, $port := dict "amqp" 5672 "kafka" 9092 "redis" 6379 "sqs" 9324 -}}
+{{- range $name, $port := dict "amqp" 5672 "kafka" 9092 "redis" 6379 "redisSentinel" 26379 "sqs" 9324 -}}
 {{- if (get $.Values.protocols $name).enabled -}}
-{{- $ports = append $ports (dict "name" $name "port" $port) -}}
+{{- $ports = append $ports (dict "name" (kebabcase $name) "port" $port) -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $ports -}}

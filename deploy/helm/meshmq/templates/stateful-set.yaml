@@ -66,6 +66,14 @@ spec:
             # All nodes advertise the same address, so Kafka's clients see one broker.
             - --kafka-advertise={{ .Values.protocols.kafka.advertise | default (printf "%s.$(POD_NAMESPACE).svc:9092" $name) }}
             {{- end }}
+            {{- if .Values.protocols.redisSentinel.enabled }}
+            {{- if not .Values.protocols.redis.enabled }}
+            {{- fail "protocols.redisSentinel needs protocols.redis" }}
+            {{- end }}
+            - --redis-advertise=$(POD_NAME).{{ $name }}-members.$(POD_NAMESPACE).svc:6379
+            - --redis-sentinel-advertise=$(POD_NAME).{{ $name }}-members.$(POD_NAMESPACE).svc:26379
+            - {{ join "," .Values.protocols.redisSentinel.masters | printf "--redis-sentinel-masters=%s" | quote }}
+            {{- end }}
             {{- if .Values.tls.secretName }}
             - --tls-cert=/tls/tls.crt
             - --tls-key=/tls/tls.key

@@ -26,6 +26,7 @@ export class ReplyWriter {
   #start = 0
   #end = 0
   #encoding: 'utf8' | 'latin1' = 'utf8'
+  #hasLoading = false
   readonly #statistics: Statistics
 
   constructor(statistics: Statistics) {
@@ -41,6 +42,13 @@ export class ReplyWriter {
     this.#statistics.outputBytes += this.#partsSize
     this.#partsSize = 0
     return this.#parts.splice(0)
+  }
+
+  /** Whether an error LOADING was written since the last call. */
+  takeLoading(): boolean {
+    const hasLoading = this.#hasLoading
+    this.#hasLoading = false
+    return hasLoading
   }
 
   /** Begins an array, whose items are written next. */
@@ -71,6 +79,7 @@ export class ReplyWriter {
 
   #error({ text }: ErrorReply): void {
     this.#statistics.countError(text)
+    this.#hasLoading ||= text.startsWith('LOADING ')
     this.#line('-', text)
   }
 

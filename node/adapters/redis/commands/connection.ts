@@ -10,34 +10,39 @@ import { subcommands } from './subcommands.ts'
 
 const NAME_BYTES_MAX = 1_024
 
-async function hello(connection: Connection, args: Args): Promise<Reply> {
+/** Parses the arguments of HELLO. What they omit stays as it is. */
+export function parseHello(
+  args: Args,
+  currentVersion: 2 | 3,
+  currentName: Buffer | undefined,
+): { version: 2 | 3; login: Args | undefined; name: Buffer | undefined } {
   const version =
-    args.length > 1 ? integer(args[1], error('Protocol version is not an integer or out of range')) : connection.version
+    args.length > 1 ? integer(args[1], error('Protocol version is not an integer or out of range')) : currentVersion
   if (version !== 2 && version !== 3) throw new ErrorReply('NOPROTO unsupported protocol version')
-  let [login, name]: [Args | undefined, Buffer | undefined] = [undefined, connection.name]
+  let [login, name]: [Args | undefined, Buffer | undefined] = [undefined, currentName]
   for (let i = 2; i < args.length; i += 2) {
     if (word(args[i]) === 'AUTH' && i + 2 < args.length) login = args.slice(++i, i + 2)
     else if (word(args[i]) === 'SETNAME' && i + 1 < args.length) name = checkedName(args[i + 1]!, 'Client names')
     else throw error(`Syntax error in HELLO option ${quoted(args[i])}`)
   }
+  return { version, login, name }
+}
+
+export function helloReply(proto: 2 | 3, id: number, kind: Readonly<Record<string, string>>): Reply {
+  return mapOf({ server: 'redis', version: REDIS_VERSION, proto, id, ...kind, modules: [] })
+}
+
+async function hello(connection: Connection, args: Args): Promise<Reply> {
+  const { version, login, name } = parseHello(args, connection.version, connection.name)
   if (login !== undefined) await connection.login.authenticate(`${login[0]}`, `${login[1]}`, `${name ?? ''}`)
   if (connection.login.isNeeded) throw new ErrorReply('NOAUTH HELLO must be called with AUTH, or after a login')
   connection.version = version
   connection.name = name
-  const { id } = connection
-  return mapOf({
-    server: 'redis',
-    version: REDIS_VERSION,
-    proto: version,
-    id,
-    mode: 'standalone',
-    role: 'master',
-    modules: [],
-  })
+  return helloReply(version, connection.id, { mode: 'standalone', role: 'master' })
 }
 
 /** Validates a client's name. Returns a copy of it, or undefined for the empty name. */
-function checkedName(name: Buffer, what: string): Buffer | undefined {
+export function checkedName(name: Buffer, what: string): Buffer | undefined {
   if (name.length > NAME_BYTES_MAX) throw refusal(`${what} may have ${NAME_BYTES_MAX} bytes`)
   if (name.some((byte) => byte <= 0x20 || byte > 0x7e)) {
     throw error(`${what} cannot contain spaces, newlines or special characters.`)

@@ -1,4 +1,4 @@
-/** INFO, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
+/** INFO, ROLE, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 import { machine, totalmem, type } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { systemClock } from '../../../base/clock.ts'
@@ -136,6 +136,8 @@ const command = subcommands<Connection, Reply>({
 
 export const serverCommands: Commands = {
   INFO: { arity: -1, run: info },
+  // Every node takes writes. The other items are the replication offset and the replicas.
+  ROLE: { arity: 1, run: () => ['master', 0, []] },
   TIME: {
     arity: 1,
     run() {
