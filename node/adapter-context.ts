@@ -48,6 +48,9 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
           (failure: Error) => Promise.reject(new MeshError('NoQuorum', failure.message)),
         ),
       onStall: (listener) => void replica.stallListeners.add(listener),
+      get stalls() {
+        return replica.stalls
+      },
       endpoints: (protocol) => core.endpoints(protocol),
       advertise: (protocol, address) => core.advertise(protocol, address),
     },

@@ -51,7 +51,9 @@ export class AlarmReporter {
       heap?.resume(machine.memory.nodes.get(boot.node) ?? 'none')
     }
     const counted = replica.member === 'voter' ? heap : undefined
-    this.#report(boot, counted?.raisesAlarm ? counted.level : 'none', Math.floor(counted?.limitBytes ?? 0))
+    // A learner raises no alarm, but it applies the same long scripts, so the size of its heap counts.
+    const heapBytes = replica.member === 'none' ? 0 : Math.floor(heap?.limitBytes ?? 0)
+    this.#report(boot, counted?.raisesAlarm ? counted.level : 'none', heapBytes)
     if (replica.role.role === 'leader') this.#forgetFormerVoters()
     this.#logChange()
   }
@@ -88,8 +90,11 @@ export class AlarmReporter {
     const { machine, membership } = this.#options.replica
     if (membership === undefined) return
     const voters = [...membership.voters, ...membership.votersOutgoing]
-    for (const boot of machine.sessions.boots())
-      if (!voters.some(({ id }) => id === boot.node)) this.#report(boot, 'none', 0)
+    for (const boot of machine.sessions.boots()) {
+      const isIt = ({ id }: { readonly id: string }) => id === boot.node
+      if (voters.some(isIt)) continue
+      this.#report(boot, 'none', membership.learners.some(isIt) ? machine.memory.heapBytesOf(boot.node) : 0)
+    }
   }
 
   #logChange(): void {

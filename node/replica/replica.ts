@@ -103,6 +103,8 @@ export class Replica implements StateMachine {
   readonly coordinator: Coordinator
   /** The adapters' listeners, which send their clients heartbeats before a long entry blocks the node. */
   readonly stallListeners = new Set<() => void>()
+  /** The number of long entries that have blocked this node. */
+  stalls = 0
   readonly #options: ReplicaOptions
   readonly #node: ReplicaNode
   readonly #failureDetector: FailureDetector
@@ -360,6 +362,7 @@ export class Replica implements StateMachine {
 
   afterStall(ms: number): void {
     this.proposer.skipStall(ms)
+    this.stalls++
     if (ms >= LOGGED_STALL_MS)
       this.#options.config.logger.warn('a long Redis script has blocked this node', { ms: Math.round(ms) })
   }

@@ -68,6 +68,8 @@ export interface Connection {
   quit(): void
   /** Closes the socket at once, unless it is closed. The client then gets no further reply, and no request is started. */
   hangUp(reason: string): void
+  /** Returns the running requests' shares of the node's memory budgets, before a wait that may be long. */
+  releaseBudgets(): void
 }
 
 export interface QueuedCommands {

@@ -76,6 +76,8 @@ export class RedisConnection implements Connection {
   #hasInputEnded = false
   /** Whether the client has closed its side while it was waiting for a slow command. */
   #hasGivenUp = false
+  /** The node's count of stalls when the connection last became idle. */
+  #stallsWhenIdle: number
   readonly #requests: RequestQueue
   /** An idle connection parses a whole chunk of input before it runs requests, so that they can share a pipeline. */
   #activity: 'idle' | 'parsing' | 'running' = 'idle'
@@ -112,6 +114,7 @@ export class RedisConnection implements Connection {
     const { host } = services
     this.services = services
     this.id = id
+    this.#stallsWhenIdle = host.cluster.stalls
     this.#writer = new ReplyWriter(services.statistics)
     this.#requests = new RequestQueue(services)
     this.details = new ClientDetails(socket)
@@ -129,8 +132,10 @@ export class RedisConnection implements Connection {
     socket.allowHalfOpen = true
     socket.once('end', () => {
       this.#hasInputEnded = true
-      const isSlow = this.#activity === 'running' && systemClock.now() - this.details.activeMs > GIVE_UP_MS
-      this.#hasGivenUp = isSlow && !this.#socket.hasBacklog
+      // After a stall of the node, a request and the end of the input are read together, however far apart they were sent.
+      const isSlow =
+        systemClock.now() - this.details.activeMs > GIVE_UP_MS || host.cluster.stalls > this.#stallsWhenIdle
+      this.#hasGivenUp = this.#activity === 'running' && isSlow && !this.#socket.hasBacklog
       this.#stop.abort()
       if (this.#activity === 'idle') this.#readOn()
     })
@@ -210,6 +215,11 @@ export class RedisConnection implements Connection {
     this.#socket.end()
   }
 
+  releaseBudgets(): void {
+    this.budget.set(0)
+    if (this.#large === 'waiting') this.#releaseBudget()
+  }
+
   /** Answers the requests that have begun, and closes the connection. */
   async shutDown(graceMs: number): Promise<void> {
     const cancel = systemClock.setTimer(graceMs, () => this.#socket.terminate())
@@ -230,8 +240,7 @@ export class RedisConnection implements Connection {
    * So the connection's shares of the node's memory budgets are released.
    */
   #stall(stall: Stall): void {
-    this.budget.set(0)
-    if (this.#large === 'waiting') this.#releaseBudget()
+    this.releaseBudgets()
     if (!this.login.isNeeded) this.#socket.setStall(stall)
   }
 
@@ -356,6 +365,7 @@ export class RedisConnection implements Connection {
     if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     this.#socket.flush()
     this.#activity = 'idle'
+    this.#stallsWhenIdle = this.services.host.cluster.stalls
     this.#onIdle?.()
     if (this.#isClosing || this.#problem !== undefined) this.#socket.end()
     else this.#readOn()
@@ -493,7 +503,7 @@ export class RedisConnection implements Connection {
     for (const slice of slicesOf(reply)) {
       if ('length' in slice) this.#socket.replies.array(slice.length)
       else this.#socket.replies.write(slice.items)
-      await this.#untilWritable()
+      // Do not wait for a slow client: the reply would stay on the heap, whereas its encoded parts are outside.
       if (!this.#slice.isOver) continue
       await nextTurn(systemClock)
       this.#slice.begin()

@@ -69,6 +69,8 @@ export interface Cluster {
   catchUp(): Promise<void>
   /** Calls the listener shortly before a long Redis script blocks the node, for as long as the node runs. */
   onStall(listener: () => void): void
+  /** The number of such stalls that have ended. */
+  readonly stalls: number
   /** The address that each node last advertised for the protocol, in the order in which they were first advertised. */
   endpoints(protocol: string): Endpoint[]
   /**

@@ -339,7 +339,7 @@ const firstVersions = {
   /** LRANGE and LINDEX reach any position of a plain list. Only the number of elements in one reply is limited. */
   readsListsAtAnyDepth: 8,
   /**
-   * A Redis transaction that exceeds a small budget is stopped, and sent again with a large one (ADR 67). Voters report
+   * A Redis transaction that exceeds a small budget is stopped, and sent again with a large one (ADR 67). Members report
    * the sizes of their heaps, from which its memory is derived.
    */
   hasLongAttempts: 8,

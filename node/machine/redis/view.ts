@@ -59,15 +59,15 @@ export class RedisView {
     const session = state.sessions.get(id)
     if (session === undefined) return undefined
     const now = this.#now(wallMs)
-    // The time since the last entry may include a stall, which only the leader can take out of machine time (ADR 67).
-    const mayHaveStalled = state.rules.hasLongAttempts && residentOf(state).expensiveUntilMs > state.timeMs
-    if (mayHaveStalled && now.nowMs - state.timeMs > STALL_MS_MIN) return { results: [], needsLog: true }
     const result = readTransactions(state, session, now, transactions, seed)
     const isDue = ({ name }: { readonly name: string }) => this.#isDue(name, now)
     const mayBeExpired = transactions.some(
       ({ operations, conditions }) => operations.some(isDue) || conditions?.some(isDue),
     )
-    return mayBeExpired ? { ...result, needsLog: true } : result
+    // The time since the last entry may include a stall, which only the leader can take out of machine time (ADR 67).
+    const isAfterLongScript = state.rules.hasLongAttempts && residentOf(state).expensiveUntilMs > state.timeMs
+    const mayHaveStalled = isAfterLongScript && now.nowMs - state.timeMs > STALL_MS_MIN
+    return mayBeExpired || mayHaveStalled ? { ...result, needsLog: true } : result
   }
 
   firstDue(names: readonly string[], wallMs: number): string | undefined {

@@ -2,9 +2,11 @@
 import { expect, it } from 'vitest'
 import { type Ending, LongAttempts } from '../../../node/adapters/redis/execution/long-attempts.ts'
 import { runCli } from '../../cli/run-cli.ts'
+import { LoopbackMesh } from '../../integration/mesh.ts'
 import { get } from '../../support/admin.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { errorOf, newKey, redisAt, repliesOf, useCluster } from './cluster.ts'
+import { errorOf, newKey, REDIS_PORT, redisAt, repliesOf, useCluster } from './cluster.ts'
 
 /** Each timer of this clock is due at once, and advances the time. */
 function backoffScene() {
@@ -60,7 +62,7 @@ it('A script with another key at each call backs off too, until the limit is rai
     ['reduced', 10],
   ])
   redis.longAttemptLimits = { ...redis.longAttemptLimits, totalUnits: 2e9 }
-  expect(await run('ann', 'a', 1, 'interrupted')).toEqual(['long', 0])
+  expect(await run('ann', 'a', 1, 'unfinished')).toEqual(['long', 0])
   expect(await run('ann', 'a', 1, 'applied')).toEqual(['long', 2])
 })
 
@@ -88,6 +90,26 @@ it('A lock loses none of its time during a long script', async () => {
   await redis.eval(COSTLY, 1, key)
   const usedMs = 600_000 - (await redis.pttl(key))
   expect(usedMs).toBeLessThan(performance.now() - startMs - 100)
+})
+
+it('WATCH and LREM work on a quiet cluster after a long script', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await redis.rpush(key, 'a', 'b')
+  await redis.eval(COSTLY, 1, newKey())
+  expect([await redis.watch(key), await redis.lrem(key, 1, 'a')]).toEqual(['OK', 1])
+})
+
+it('The retries of a failing script leave the budget of requests to others', async () => {
+  const own = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const [argument, redis] = ['x'.repeat(1_000_000), redisAt(own)]
+  let failures = 0
+  for (let i = 0; i < 40; i++)
+    void redisAt(own)
+      .eval('while true do end', 0, argument)
+      .catch(() => failures++)
+  await eventually(() => failures > 0)
+  await redis.set('large', argument)
+  expect(failures).toBeLessThan(20)
 })
 
 it('A script that keeps failing shows in the health check, the problems and the metrics, until the limit is raised', async () => {

@@ -84,3 +84,15 @@ it('A rolling restart loses no popped job, and a stopping node sends no error', 
   expect([...received, ...left].sort()).toEqual(jobs.sort())
   expect([...errors]).toEqual(['Connection is closed.'])
 })
+
+it('A pop is undone if its client has given up while a long script blocked the node', async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const [redis, { socket, exchange, closed }] = [redisAt(mesh), await socketAt(mesh)]
+  await exchange('RPUSH jobs a b\r\n')
+  // The node reads the pop and the end of the input together, as it does if both arrive during the stall.
+  await redis.eval('for i = 1, 10000000 do end', 0)
+  socket.end('LPOP jobs\r\n')
+  const reply = await closed
+  await untilAlone(redis)
+  expect([reply.endsWith('a\r\n'), await redis.lrange('jobs', 0, -1)]).toEqual([false, ['a', 'b']])
+})

@@ -192,14 +192,13 @@ it('LPOS and EXISTS change the form of no key, and a resident list cannot be dec
 
 it('A failure that Redis does not have undoes its whole command or transaction', async () => {
   const [redis, key, stream] = [redisAt(mesh()), newKey(), `rq:results:${newKey()}`]
-  const large = upTo(12).map(() => ['eval', "local s = 'x' for i = 1, 23 do s = s .. s end return s", 0])
   expect([
     await errorOf(redis.mset(key, 1, 'meshmq.keys', 2)),
     await errorOf(redis.multi().set(key, 1).xgroup('CREATE', stream, 'workers', '$', 'MKSTREAM').exec()),
     await errorOf(redis.multi().rpush(key, 1).keys(key).exec()),
-    (await errorOf(redis.multi([['set', key, 1], ...large]).exec())).slice(0, 200),
+    (await errorOf(redis.multi().set(key, 1).eval("return ('x'):rep(2e9)", 0).exec())).slice(0, 200),
   ]).toEqual(
-    ['cannot use', 'consumer groups', 'cannot list', 'values and replies'].map((text) => expect.stringContaining(text)),
+    ['cannot use', 'consumer groups', 'cannot list', 'has exceeded'].map((text) => expect.stringContaining(text)),
   )
   expect(await redis.exists(key)).toBe(0)
 })

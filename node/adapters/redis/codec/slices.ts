@@ -1,4 +1,4 @@
-/** Divides a long array reply, so that encoding it does not block the node, and a slow client holds little of it in buffers. */
+/** Divides a long array reply, so that encoding it does not block the node. */
 import { Aggregate, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
 
 const SLICE_ITEMS = 10_000

@@ -17,12 +17,12 @@ const WITHHELD_MS_MAX = 3_600_000
 const BACKOFF_FACTOR = 10
 /** The longest that a failure delays the next attempt. */
 const DELAY_MS_MAX = 20_000
-/** An attempt that has stopped at a key on disk is repeated after this many times its duration. */
-const INTERRUPTED_FACTOR = 2
+/** An unfinished attempt is repeated after this many times its duration. */
+const UNFINISHED_FACTOR = 2
 const BACKOFFS_MAX = 1_000
 
-/** `interrupted`: the attempt has applied nothing, and must be repeated. */
-export type Ending = 'applied' | 'failed' | 'interrupted'
+/** `unfinished`: the attempt has stopped at a key on disk or at an error of the script, and will probably be repeated. */
+export type Ending = 'applied' | 'failed' | 'unfinished'
 
 /** The state of one user, or of one user's script with one first key. */
 interface Backoff {
@@ -102,11 +102,11 @@ export class LongAttempts {
     const after = (factor: number) => nowMs + factor * (nowMs - startMs)
     const delayedUntilMs = Math.min(
       nowMs + DELAY_MS_MAX,
-      after(ending === 'failed' ? BACKOFF_FACTOR : INTERRUPTED_FACTOR),
+      after(ending === 'failed' ? BACKOFF_FACTOR : UNFINISHED_FACTOR),
     )
     const script = this.#touch(scriptId)
     script.delayedUntilMs = delayedUntilMs
-    if (ending === 'interrupted') return
+    if (ending === 'unfinished') return
     if (attempt === 'long') {
       script.withheldUntilMs = nowMs + Math.min(WITHHELD_MS_MAX, WITHHELD_MS * 2 ** script.failures++)
       this.#touch(userId).withheldUntilMs = Math.min(nowMs + WITHHELD_MS_MAX, after(BACKOFF_FACTOR))

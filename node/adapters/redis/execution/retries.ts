@@ -9,7 +9,7 @@ import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
-import { ErrorReply } from '../../../keyspace/base/replies.ts'
+import { ErrorReply, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
 import { identityOf, type ScriptIdentity } from '../../../keyspace/script-identity.ts'
 import type { Connection, Plan, Request } from '../command.ts'
 import { planRange } from '../commands/stream-reads.ts'
@@ -103,6 +103,8 @@ export class Retries {
     const send = (kind?: Attempt) => attempt(this.#raw, plan, this.#signal, this.#watched, kind)
     if (this.#long === undefined) return send()
     const { host, longAttempts } = this.#connection.services
+    // A backoff must not keep other clients waiting for room. Only one long attempt is planned and sent at a time.
+    this.#connection.releaseBudgets()
     return longAttempts.run(host.userOf(this.#raw.session) ?? '', this.#long, this.#signal, send, endingOf)
   }
 
@@ -198,9 +200,15 @@ function outcomeOf(conversion: Promise<unknown>): Preparation {
   )
 }
 
+function isErrorReply(reply: Reply): boolean {
+  return (reply instanceof Latin1Reply ? reply.reply : reply) instanceof ErrorReply
+}
+
 function endingOf({ applied: [step], stop }: Outcome): Ending {
-  if (step === undefined) return stop instanceof ErrorReply ? 'failed' : 'interrupted'
-  return step.commandResults?.rejection === undefined ? 'applied' : 'failed'
+  if (step === undefined) return stop instanceof ErrorReply ? 'failed' : 'unfinished'
+  const { rejection, replies = [] } = step.commandResults ?? {}
+  if (rejection !== undefined) return 'failed'
+  return replies.some(isErrorReply) ? 'unfinished' : 'applied'
 }
 
 /** Returns the error reply for a rejection. Any other error is thrown again, and closes the connection. */

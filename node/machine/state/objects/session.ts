@@ -15,7 +15,7 @@ export class BootState {
   /** True if the leader has lost contact with this run of the node, and no session has been attached to it since. */
   lost = false
   /**
-   * The size of the node's heap, which bounds the memory of long Redis scripts. 0 if the node is no voter, or has not
+   * The size of the node's heap, which bounds the memory of long Redis scripts. 0 if the node is no member, or has not
    * reported it. A new boot keeps the size of the previous one until it reports its own.
    */
   heapBytes = 0
