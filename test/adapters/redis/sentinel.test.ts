@@ -86,12 +86,13 @@ it.for([
   ['SUBSCRIBE a\r\nPING\r\nUNSUBSCRIBE\r\nPING', /:1\r\n\*2\r\n\$4\r\npong\r\n.*\r\na\r\n:0\r\n\+PONG\r\n$/s],
   ['QUIT\r\nPING', /^\+OK\r\n$/],
 ] as const)('The request %# gets its reply', async ([request, reply]) => {
+  await untilAdvertised(shared())
   expect(await exchange(portOf(shared(), 'n2'), `${request}\r\n`)).toMatch(reply)
 })
 
 it('The status and the metrics show the port', async () => {
   const mesh = shared()
-  await sentinelAt(mesh, 'n3').ping()
+  await sentinelAt(mesh, 'n3').info()
   await eventually(async () => (await metricOf(mesh.url('n3'), 'meshmq_redis_sentinel_connections')) === 1)
   const address = `127.0.0.1:${portOf(mesh, 'n3')}`
   expect((await statusOf(mesh.url('n3'))).adapters!.redisSentinel).toEqual({ address, connections: 1 })
@@ -148,7 +149,10 @@ it('A leader without a majority does not name itself, even before it steps down'
   expect(await ask(sentinel, 'masters')).toMatchObject([{ ip, port, flags: 's_down,master,disconnected' }])
   await eventually(() => events.length >= 2)
   expect(events).toEqual(['+sdown', '+odown'].map((channel) => `${channel} master mymaster ${ip} ${port}`))
-  expect(await exchange(portOf(mesh, leader), 'AUTH secret\r\nPING\r\n')).toMatch(/^-LOADING [^\n]*\n$/)
+  const handshakes = ['HELLO 3', 'PING', 'AUTH secret'].map((text) =>
+    exchange(portOf(mesh, leader), `${text}\r\nROLE\r\n`),
+  )
+  for (const reply of await Promise.all(handshakes)) expect(reply).toMatch(/^-LOADING [^\n]*\n$/)
   data.socket.write('PING\r\n')
   expect(await data.closed).toBe('-LOADING this node has no leader\r\n')
 })
@@ -157,10 +161,11 @@ it('With TLS and tokens, discovery works in plain text and without a login, and 
   const tls = await authority.sign()
   const redis = { listen, advertise: 'mq.example.com:6380' }
   const mesh = closeAfterTest(await LoopbackMesh.start({ ...PORTS, redis, tls, tokens: ['a-token'] }, 1))
+  await eventually(() => masterAt(sentinelAt(mesh)))
   const client = { tls: { ca: readFileSync(tls.ca) } }
   for (const options of [{}, client, { ...client, password: 'a-token' }]) {
     const sentinel = sentinelAt(mesh, 'n1', options)
-    expect(await eventually(() => masterAt(sentinel))).toEqual(['mq.example.com', '6380'])
+    expect(await masterAt(sentinel)).toEqual(['mq.example.com', '6380'])
     expect(await errorOf(sentinel.auth('wrong'))).toMatch(/^WRONGPASS/)
     expect(await errorOf(sentinel.call('HELLO', '2', 'AUTH', 'ann', 'wrong'))).toMatch(/^WRONGPASS/)
   }

@@ -2,7 +2,16 @@
 import { createHash } from 'node:crypto'
 import { type Args, hasArity, word } from '../../../keyspace/base/arguments.ts'
 import { error, quoted, refusal, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
-import { Aggregate, mapOf, NO_ARRAY, OK, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
+import {
+  Aggregate,
+  ErrorReply,
+  mapOf,
+  NO_ARRAY,
+  OK,
+  type Reply,
+  Status,
+  Verbatim,
+} from '../../../keyspace/base/replies.ts'
 import type { LogFields } from '../../../logging/logger.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { checkedName, helloReply, parseHello } from '../commands/connection.ts'
@@ -58,6 +67,16 @@ async function findMaster({ host, topology, warn }: SentinelServices): Promise<I
     warn('the sentinel names no master: the leader has advertised no Redis port, and needs redisSentinel', { leader })
   }
   return master
+}
+
+/**
+ * Fails the handshake of a new connection at a node that can name no master. Lettuce asks only the first sentinel whose
+ * handshake succeeds, and a node without a leader could not check a login anyway.
+ */
+async function requireMaster(client: SentinelClient): Promise<void> {
+  if ((await findMaster(client.services)) !== undefined) return
+  client.quit()
+  throw new ErrorReply('LOADING this sentinel knows no master: ask another one')
 }
 
 /** Clients expect 40 hexadecimal digits. */
@@ -179,15 +198,17 @@ const commands: Readonly<Record<string, readonly [arity: number, handle: Handler
   PUNSUBSCRIBE: [-1, unsubscribe('patterns')],
   PING: [
     -1,
-    (client, [, text]) =>
-      client.writer.version === 2 && countSubscriptions(client) > 0
-        ? ['pong', text ?? '']
-        : (text ?? new Status('PONG')),
+    async (client, [, text]) => {
+      if (client.writer.version === 2 && countSubscriptions(client) > 0) return ['pong', text ?? '']
+      await requireMaster(client)
+      return text ?? new Status('PONG')
+    },
   ],
   HELLO: [
     -1,
     async (client, args) => {
       const { version, login, name } = parseHello(args, client.writer.version, client.name)
+      await requireMaster(client)
       if (login !== undefined) await client.authenticate(`${login[0]}`, `${login[1]}`)
       client.writer.version = version
       client.name = name
@@ -198,6 +219,7 @@ const commands: Readonly<Record<string, readonly [arity: number, handle: Handler
     -2,
     async (client, args) => {
       if (args.length > 3) throw syntaxError
+      await requireMaster(client)
       await client.authenticate(args.length === 3 ? `${args[1]}` : 'default', `${args.at(-1)}`)
       return OK
     },

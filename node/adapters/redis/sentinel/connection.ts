@@ -61,12 +61,7 @@ export class SentinelConnection implements SentinelClient {
 
   /** Checks the credentials as the Redis port does. The session is closed at once, since no command needs it. */
   async authenticate(user: string, password: string): Promise<void> {
-    const { host, topology } = this.services
-    if (!host.cluster.isReady && (await topology.findMaster()) === undefined) {
-      this.quit()
-      throw new ErrorReply('LOADING this node has no leader, so it cannot check a login')
-    }
-    const login = new ConnectionLogin(host, this.#socket, () => this.quit())
+    const login = new ConnectionLogin(this.services.host, this.#socket, () => this.quit())
     await login.authenticate(user, password, 'sentinel').finally(() => void login.dispose())
   }
 

@@ -25,6 +25,8 @@ export class Topology {
   #isConfirming = false
   /** The last master that this node knew. */
   #last: Instance | undefined
+  /** When this node first found that it has no master. */
+  #missingSinceMs: number | undefined
 
   constructor(host: Host, stopping: AbortSignal) {
     this.#host = host
@@ -36,6 +38,7 @@ export class Topology {
     const { leader } = this.#host.cluster
     const master = this.#instances(DATA_PROTOCOL).find(({ node, isRunning }) => isRunning && node === leader)
     this.#last = master ?? this.#last
+    this.#missingSinceMs = master === undefined ? (this.#missingSinceMs ?? systemClock.now()) : undefined
     return master
   }
 
@@ -50,7 +53,10 @@ export class Topology {
     return [...new Map(all.filter(({ address }) => address !== own).map((each) => [each.address, each])).values()]
   }
 
-  /** Resolves with the master that a client may be told, or with undefined if there is none within `HOLD_MS`. */
+  /**
+   * Resolves with the master that a client may be told, or with undefined if there is none within `HOLD_MS`. A node that
+   * has had none for long is probably cut off, and does not wait.
+   */
   async findMaster(): Promise<Instance | undefined> {
     const recentMs = systemClock.now() - this.#host.config.heartbeatMs
     // Count polls instead of time, so that a stall of this process does not use up the wait.
@@ -58,6 +64,7 @@ export class Topology {
       const { master } = this
       if (master !== undefined && (master.node !== this.#host.config.id || this.#isConfirmedSince(recentMs)))
         return master
+      if (systemClock.now() - (this.#missingSinceMs ?? Infinity) > this.#host.config.leaderlessCloseMs) break
       await nextPoll()
     }
     return undefined
