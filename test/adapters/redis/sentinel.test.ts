@@ -125,9 +125,9 @@ it('A stopping leader closes its connections only when it has a successor', asyn
   const old = await untilAdvertised(mesh)
   const [node, data] = [mesh.node(old), await socketAt(mesh, old)]
   await data.exchange('SET key value\r\n')
-  const roleAtClose = once(data.socket, 'end').then(() => node.status().role)
+  const leaderAtClose = once(data.socket, 'end').then(() => node.status().leader)
   await mesh.stopNode(old)
-  expect(await roleAtClose).not.toBe('leader')
+  expect(mesh.ids.filter((id) => id !== old)).toContain(await leaderAtClose)
   const sentinel = sentinelAt(mesh, mesh.ids.find((id) => id !== old)!)
   await eventually(async () =>
     (await ask(sentinel, 'sentinels', 'mymaster')).some(({ flags }) => /s_down/.test(flags!)),

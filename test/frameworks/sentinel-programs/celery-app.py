@@ -15,7 +15,7 @@ def square(n):
 
 if sys.argv[1:]:
     sys.exit(app.worker_main(['worker', '-c1', '-l', 'critical', '--without-mingle', '--without-gossip']))
-worker = subprocess.Popen([sys.executable, __file__, 'worker'], start_new_session=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+worker = subprocess.Popen([sys.executable, __file__, 'worker'], start_new_session=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 try:
     for line in sys.stdin:
         results = [square.delay(n) for n in json.loads(line)]

@@ -105,9 +105,10 @@ export class Topology {
  * the same master again, and some clients try only once.
  */
 export async function untilHandedOver({ cluster, config }: Host): Promise<void> {
-  const hasSuccessor = cluster.endpoints(DATA_PROTOCOL).some(({ node, isRunning }) => isRunning && node !== config.id)
+  const hasOthers = cluster.endpoints(DATA_PROTOCOL).some(({ node, isRunning }) => isRunning && node !== config.id)
+  if (cluster.leader !== config.id || !hasOthers) return
   const deadlineMs = systemClock.now() + config.electionTimeoutMs
-  while (hasSuccessor && cluster.leader === config.id && systemClock.now() < deadlineMs) await nextPoll()
+  while ((cluster.leader ?? config.id) === config.id && systemClock.now() < deadlineMs) await nextPoll()
 }
 
 function nextPoll(): Promise<void> {
