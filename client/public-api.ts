@@ -150,6 +150,7 @@ export type {
   BucketUsage,
   MissingObjects,
 } from '../wire/model/management/bucket.ts'
+export type { BullmqCounts, BullmqFailure, BullmqQueue, BullmqQueuePage } from '../wire/model/management/bullmq.ts'
 export type {
   GroupDelivery,
   GroupDetails,
@@ -172,10 +173,12 @@ export type {
   QueueWithDeadLetters,
   StalledQueue,
 } from '../wire/model/management/problems.ts'
+export type { RedisElement, RedisKey, RedisKeyContent, RedisKeyPage } from '../wire/model/management/redis-keys.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { BackupOptions, CheckBucketOptions, SetBucketOptions } from './admin/bucket.ts'
 export type { GroupName, GroupPageOptions } from './admin/groups.ts'
 export type { ProblemsOptions } from './admin/problems.ts'
+export type { BullmqQueuesOptions, RedisKeyOptions, RedisKeysOptions } from './admin/redis.ts'
 export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
 export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
 export type { AppendAck } from './publish/pending-items.ts'

@@ -20,6 +20,7 @@ import { Overview } from './pages/overview.tsx'
 import { QueuePage } from './pages/queue.tsx'
 import { Queues } from './pages/queues.tsx'
 import { Redis } from './pages/redis.tsx'
+import { RedisKeyPage } from './pages/redis-key.tsx'
 import { SchedulePage } from './pages/schedule.tsx'
 import { Schedules } from './pages/schedules.tsx'
 import { StreamPage } from './pages/stream.tsx'
@@ -63,7 +64,7 @@ const pages: readonly Page[] = [
   },
   { path: 'exchanges', title: 'Exchanges', needs: ['observe', 'read'], View: Exchanges, One: ExchangePage },
   { path: 'virtual-hosts', title: 'Virtual hosts', needs: ['observe'], View: VirtualHosts },
-  { path: 'redis', title: 'Redis', needs: ['observe'], View: Redis },
+  { path: 'redis', title: 'Redis', needs: ['observe', 'read'], View: Redis, One: RedisKeyPage },
   { path: 'connections', title: 'Connections', needs: ['observe'], View: Connections },
   { path: 'nodes', title: 'Nodes', needs: ['observe'], View: Nodes },
   { path: 'limits', title: 'Limits', needs: ['observe'], View: Limits },

@@ -21,11 +21,13 @@ import {
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
+import type { BullmqQueuePage } from '../../wire/model/management/bullmq.ts'
 import type { ClusterStatus } from '../../wire/model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage } from '../../wire/model/management/groups.ts'
 import { KEYSPACE_VERSION, type RedisUsage, residentPrefixesProblem } from '../../wire/model/management/keyspace.ts'
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
+import type { RedisKeyContent, RedisKeyPage } from '../../wire/model/management/redis-keys.ts'
 import { checkPattern, checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 import {
@@ -83,6 +85,14 @@ import {
   readQueuePageOptions,
 } from './listings.ts'
 import { listProblems, type ProblemsOptions } from './problems.ts'
+import {
+  type BullmqQueuesOptions,
+  listBullmqQueues,
+  listRedisKeys,
+  type RedisKeyOptions,
+  type RedisKeysOptions,
+  readRedisKey,
+} from './redis.ts'
 import { generateAccessKey, listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 import {
   type AddVirtualHostOptions,
@@ -384,6 +394,27 @@ export class Admin {
   async redisUsage(options?: CallOptions): Promise<RedisUsage> {
     const signal = this.#session.signalOf('redisUsage', options)
     return await optionalQuery(this.#session.requests, 'redisUsage', { consistent: true }, signal)
+  }
+
+  /** Lists one page of the Redis keys for which the user has the permission `read`. */
+  redisKeys(options?: RedisKeysOptions): Promise<RedisKeyPage> {
+    return listRedisKeys(this.#session, options)
+  }
+
+  /**
+   * Returns a Redis key with one page of its content, or undefined if there is no such key. `name` is its name in the
+   * cluster, as `redisKeys` lists it. Requires the permission `read` for that name.
+   */
+  redisKey(name: string, options?: RedisKeyOptions): Promise<RedisKeyContent | undefined> {
+    return readRedisKey(this.#session, name, options)
+  }
+
+  /**
+   * Lists one page of BullMQ's queues, with the numbers of their jobs and the reasons of failed jobs. The numbers need
+   * the permission `observe` or `read`, and the reasons need `read`.
+   */
+  bullmqQueues(options?: BullmqQueuesOptions): Promise<BullmqQueuePage> {
+    return listBullmqQueues(this.#session, options)
   }
 
   /**

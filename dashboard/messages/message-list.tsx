@@ -9,6 +9,7 @@ import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { bodyPreview } from './body-text.ts'
 import { MessageActions, originOf } from './message-actions.tsx'
+import { TaskOr, useTask } from './task.tsx'
 
 const PAGE_ROWS = 20
 
@@ -86,6 +87,7 @@ export function MessageList({ route, queue, state, refresh }: MessageListProps) 
 export function Excerpt({ message, queue }: { readonly message: ListedMessage; readonly queue: string }) {
   const { topic, client, node } = message
   const death = deathOf(message)
+  const task = useTask(death?.queue ?? queue, message)
   const reason = death?.reason === 'length' ? 'dropped at the length limit' : death?.reason
   const error = death === undefined ? message.lastError?.message : (death.error ?? reason)
   return (
@@ -103,7 +105,9 @@ export function Excerpt({ message, queue }: { readonly message: ListedMessage; r
             </span>{' '}
           </>
         )}
-        <code>{bodyPreview(message)}</code>
+        <TaskOr task={task}>
+          <code>{bodyPreview(message)}</code>
+        </TaskOr>
       </div>
       {error !== undefined && (
         <div class="excerpt bad">

@@ -8,6 +8,7 @@ import { bodyText, decodingError, valueText } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
 import { History } from '../messages/history.tsx'
 import { MessageActions, originOf } from '../messages/message-actions.tsx'
+import { TaskOr, useTask } from '../messages/task.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -69,7 +70,9 @@ export function MessagePage({ route }: PageProps) {
       {copy !== undefined && message !== undefined && (
         <FlowTree queue={may('read', copy.queue) ? copy.queue : (originOf(copy) ?? copy.queue)} id={message.id} />
       )}
-      {message !== undefined && <Content message={message} />}
+      {copy !== undefined && message !== undefined && (
+        <Content queue={originOf(copy) ?? copy.queue} message={message} />
+      )}
     </>
   )
 }
@@ -100,7 +103,8 @@ function State({ copy }: { readonly copy: MessageCopy }) {
   return <span class="badge warning">dead letter of {origin}</span>
 }
 
-function Content({ message }: { readonly message: ListedMessage }) {
+function Content({ queue, message }: { readonly queue: string; readonly message: ListedMessage }) {
+  const task = useTask(queue, message)
   const { topic, exchange, timestamp, attempt, key, priority } = message
   const unreadable = decodingError(message)
   if (unreadable !== undefined) return <Failure error={unreadable} />
@@ -108,6 +112,14 @@ function Content({ message }: { readonly message: ListedMessage }) {
   const property = (value: unknown) => (value === undefined ? undefined : valueText(value))
   return (
     <>
+      {task !== undefined && (
+        <>
+          <h2>Task</h2>
+          <p class="name">
+            <TaskOr task={task} />
+          </p>
+        </>
+      )}
       <h2>History</h2>
       <History message={message} />
       <h2>Body</h2>

@@ -3,11 +3,12 @@ import type { QueueRow } from '../../client/browser.ts'
 import { count, duration, rate } from '../format.ts'
 import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
-import { type Column, List, listOptions, Pager, Search } from '../parts/list.tsx'
+import { type Column, List, listOptions, offsetOf, Pager, Search } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { Badges } from '../queues/badges.tsx'
 import { DeclareQueue } from '../queues/declare-queue.tsx'
+import { BULLMQ_OFFSET, BullmqQueues } from '../redis/bullmq-queues.tsx'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
@@ -49,17 +50,19 @@ export function Queues({ route }: PageProps) {
   const client = useClient()
   const options = listOptions(route, sorts)
   const { value, error } = usePoll(() => client.admin.queuePage(options), 2 * SECOND, JSON.stringify(options))
+  const ofBullmq = { search: options.search, offset: offsetOf(route.params, BULLMQ_OFFSET) }
+  const bullmq = usePoll(() => client.admin.bullmqQueues(ofBullmq), 2 * SECOND, JSON.stringify(ofBullmq))
   return (
     <>
       <div class="title">
         <h1>Queues</h1>
-        <Search route={route} label="Search queues" />
+        <Search route={route} label="Search queues" firstPage={{ offset: 0, [BULLMQ_OFFSET]: 0 }} />
         <p class="buttons">
           <PublishOnTopic />
           <DeclareQueue />
         </p>
       </div>
-      <Failure error={error} />
+      <Failure error={error ?? bullmq.error} />
       {value !== undefined && (
         <>
           <List route={route} columns={columns} sort={options.sort} descending={options.descending}>
@@ -67,12 +70,13 @@ export function Queues({ route }: PageProps) {
               <Row key={queue.queue} queue={queue} />
             ))}
           </List>
-          {value.total === 0 && (
+          {value.total === 0 && !bullmq.value?.total && (
             <Nothing>{options.search === '' ? 'There are no queues.' : 'No queue matches.'}</Nothing>
           )}
           <Pager route={route} offset={options.offset} total={value.total} />
         </>
       )}
+      {bullmq.value !== undefined && <BullmqQueues route={route} page={bullmq.value} offset={ofBullmq.offset} />}
     </>
   )
 }

@@ -1,10 +1,14 @@
-/** The keys and memory of Redis clients by database and by user, and the scripts that cost most. */
+/** The keys of Redis clients, their memory by database and by user, and the scripts that cost most. */
 
 import type { RedisKeyTotals, RedisScriptCost } from '../../client/browser.ts'
 import { bytes, count } from '../format.ts'
-import { type Column, Table } from '../parts/list.tsx'
+import type { PageProps } from '../page.ts'
+import { type Column, Search, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { openTab, Tabs } from '../parts/tabs.tsx'
+import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
+import { KeyList } from '../redis/key-list.tsx'
 import { useClient } from '../session.ts'
 
 const totalsColumns: readonly Column[] = [
@@ -21,14 +25,30 @@ const scriptColumns: readonly Column[] = [
   { label: 'Size', isNumber: true, isMinor: true },
 ]
 
-export function Redis() {
-  const { admin } = useClient()
-  const { value, error } = usePoll(() => admin.redisUsage(), 3 * SECOND)
+export function Redis({ route }: PageProps) {
+  const may = useMay()
+  const tabs = [
+    ...(may('read') ? [{ id: 'keys', label: 'Keys' }] : []),
+    ...(may('observe') ? [{ id: 'usage', label: 'Usage' }] : []),
+  ]
+  const showsKeys = openTab(route, tabs)?.id === 'keys'
   return (
     <>
       <div class="title">
         <h1>Redis</h1>
+        {showsKeys && <Search route={route} label="Search keys by prefix" firstPage={{ after: undefined }} />}
       </div>
+      {tabs.length > 1 && <Tabs route={route} tabs={tabs} />}
+      {showsKeys ? <KeyList route={route} /> : <Usage />}
+    </>
+  )
+}
+
+function Usage() {
+  const { admin } = useClient()
+  const { value, error } = usePoll(() => admin.redisUsage(), 3 * SECOND)
+  return (
+    <>
       <Failure error={error} />
       {value && (
         <>

@@ -1,26 +1,37 @@
 /** Lists with a search, sortable columns and pages. The node searches, sorts and pages, so a list may have any length. */
 import { type ComponentChildren, toChildArray } from 'preact'
 import { count } from '../format.ts'
-import { changeParams, linkTo, type Route } from '../route.ts'
+import { changeParams, linkTo, type Params, type Route } from '../route.ts'
 
 const PAGE_ROWS = 50
 
 /** Reads the search, sort order and page from the URL. */
 export function listOptions<Sort extends string>({ params }: Route, sorts: readonly Sort[]) {
   const sort = sorts.find((each) => each === params.get('sort')) ?? sorts[0]!
-  const offset = Math.max(0, Math.floor(Number(params.get('offset')) || 0))
+  const offset = offsetOf(params, 'offset')
   const search = params.get('search') ?? ''
   return { search, sort, descending: params.get('descending') === 'true', offset, limit: PAGE_ROWS }
 }
 
-export function Search({ route, label }: { readonly route: Route; readonly label: string }) {
+export function offsetOf(params: Route['params'], parameter: string): number {
+  return Math.max(0, Math.floor(Number(params.get(parameter)) || 0))
+}
+
+interface SearchProps {
+  readonly route: Route
+  readonly label: string
+  /** The parameters that lead back to the list's first page. */
+  readonly firstPage?: Params
+}
+
+export function Search({ route, label, firstPage = { offset: 0 } }: SearchProps) {
   return (
     <input
       type="search"
       placeholder={label}
       aria-label={label}
       value={route.params.get('search') ?? ''}
-      onInput={({ currentTarget }) => changeParams(route, { search: currentTarget.value, offset: 0 })}
+      onInput={({ currentTarget }) => changeParams(route, { ...firstPage, search: currentTarget.value })}
     />
   )
 }
@@ -99,13 +110,17 @@ export function Pager({
   route,
   offset,
   total,
+  parameter = 'offset',
 }: {
   readonly route: Route
   readonly offset: number
   readonly total: number
+  /** The URL's parameter that holds the offset. */
+  readonly parameter?: string
 }) {
   if (total <= PAGE_ROWS && offset === 0) return null
-  const to = (first: number) => linkTo(route.page, route.name, { ...Object.fromEntries(route.params), offset: first })
+  const to = (first: number) =>
+    linkTo(route.page, route.name, { ...Object.fromEntries(route.params), [parameter]: first })
   const last = Math.min(offset + PAGE_ROWS, total)
   return (
     <nav class="pager" aria-label="Pages">
@@ -125,8 +140,14 @@ const PAGES_REMEMBERED_MAX = 1_000
  */
 const previousPages = new Map<string, string>()
 
+interface CursorPagerProps {
+  readonly route: Route
+  readonly next: string | undefined
+  readonly label?: string
+}
+
 /** Pages through a list by the URL's parameter `after`. `next` is its value for the next page, if there is one. */
-export function CursorPager({ route, next }: { readonly route: Route; readonly next: string | undefined }) {
+export function CursorPager({ route, next, label = 'Pages of messages' }: CursorPagerProps) {
   const after = route.params.get('after') ?? undefined
   if (after === undefined && next === undefined) return null
   const to = (cursor?: string) => linkTo(route.page, route.name, { ...Object.fromEntries(route.params), after: cursor })
@@ -135,7 +156,7 @@ export function CursorPager({ route, next }: { readonly route: Route; readonly n
     if (previousPages.size > PAGES_REMEMBERED_MAX) previousPages.delete(previousPages.keys().next().value!)
   }
   return (
-    <nav class="pager" aria-label="Pages of messages">
+    <nav class="pager" aria-label={label}>
       <PageLink href={after && to()}>First</PageLink>
       <PageLink href={previousPages.get(to(after))}>← Previous</PageLink>
       <PageLink href={next && to(next)}>Next →</PageLink>

@@ -1,5 +1,6 @@
 /** Describes each problem in a sentence, and finds the page on which it can be solved. */
-import type { MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
+import type { BullmqQueue, MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
+import { backlogOf } from '../../wire/frameworks/bullmq.ts'
 import { failingScriptText } from '../../wire/model/management/problems.ts'
 import type { May } from '../../wire/model/permissions.ts'
 import { bytes, count, counted, duration } from '../format.ts'
@@ -39,6 +40,8 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
       href: linkTo('queues', queue),
       text: `${count(failed)} of the last ${count(deliveries)} deliveries (${percent(failed, deliveries)}) ended without an acknowledgement.`,
     })),
+    ...(problems.stalledBullmqQueues?.rows ?? []).map(stalledBullmqText),
+    ...(problems.failingBullmqQueues?.rows ?? []).map(failingBullmqText),
     ...(problems.deadLetters?.rows ?? []).map(({ queue, deadLetterQueue, messages }) => ({
       badge: 'dead letters',
       name: queue,
@@ -68,6 +71,8 @@ export function omittedText(problems: Problems): string {
     'stalled group': problems.stalledGroups,
     'stalled queue': problems.stalledQueues,
     'failing queue': problems.failingQueues,
+    'stalled BullMQ queue': problems.stalledBullmqQueues ?? { total: 0, rows: [] },
+    'failing BullMQ queue': problems.failingBullmqQueues ?? { total: 0, rows: [] },
     'dead-letter source': problems.deadLetters ?? { total: 0, rows: [] },
     'failing script': problems.scripts ?? { total: 0, rows: [] },
     limit: problems.limits,
@@ -82,6 +87,27 @@ function causeOf({ paused, consumers, inFlight }: StalledQueue): string {
   if (paused) return 'It is paused.'
   if (consumers + inFlight === 0) return 'It has no consumers.'
   return `It has ${counted(consumers, 'consumer')}, and ${count(inFlight)} in flight.`
+}
+
+function stalledBullmqText(row: BullmqQueue): ProblemText {
+  const { queue, paused, counts, stalledMs } = row
+  const cause = paused ? 'It is paused.' : `It has ${counted(counts.active, 'active job')}.`
+  return {
+    badge: paused ? 'paused queue' : 'stalled queue',
+    isMild: paused,
+    name: queue,
+    href: linkTo('queues', undefined, { search: queue }),
+    text: `${counted(backlogOf(row), 'BullMQ job')} ready, and none begun or ended for ${duration(stalledMs)}. ${cause}`,
+  }
+}
+
+function failingBullmqText({ queue, recentlyFailed, failures: [first] = [] }: BullmqQueue): ProblemText {
+  return {
+    badge: 'failed jobs',
+    name: queue,
+    href: linkTo('queues', undefined, { search: queue }),
+    text: `${counted(recentlyFailed, 'BullMQ job')} failed in the last hour${first ? `, most often with: ${first.reason}` : '.'}`,
+  }
 }
 
 function memoryText({ user, bytes: total, largest, largestBytes }: MemoryShare, may: May): ProblemText {

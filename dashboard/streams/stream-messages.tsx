@@ -1,10 +1,12 @@
 /** The messages of a stream or of one partition, a page at a time, from the newest to the oldest. */
 import { useEffect, useState } from 'preact/hooks'
 import type { StreamMessage, StreamStats } from '../../client/browser.ts'
+import { taskOf } from '../../wire/frameworks/task.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import { count, localTime, moment } from '../format.ts'
 import { bodyPreview, bodyText, decodingError } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
+import { TaskOr } from '../messages/task.tsx'
 import { Detail } from '../parts/details.tsx'
 import { type Column, PageLink, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -117,7 +119,13 @@ export function Content({ message }: { readonly message: StreamMessage }) {
             {message.topic}
           </span>
         )}{' '}
-        {message.deleted ? <span class="quiet">the key is deleted</span> : <code>{bodyPreview(message)}</code>}
+        {message.deleted ? (
+          <span class="quiet">the key is deleted</span>
+        ) : (
+          <TaskOr task={taskOf(message)}>
+            <code>{bodyPreview(message)}</code>
+          </TaskOr>
+        )}
       </summary>
       {isOpen && (
         <>

@@ -7,6 +7,7 @@
 import type { Role } from '../../raft/index.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
+import type { BullmqQueue } from '../../wire/model/management/bullmq.ts'
 import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { FailingScript } from '../../wire/model/management/problems.ts'
@@ -309,6 +310,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly limits?: readonly LimitUsage[]
   readonly failingScripts?: readonly FailingScript[]
   readonly redis?: RedisUsage
+  bullmqQueues?(): Promise<readonly BullmqQueue[]>
   readonly quotas?: readonly QuotaInUse[]
 }
 

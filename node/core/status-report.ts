@@ -318,6 +318,7 @@ export class StatusReporter implements AdminSource, StatusReport {
             schedules,
             streams: streamsMetrics(machine, replica.wallNow()),
             failingScripts: machine.redis.failingScripts(replica.wallNow()),
+            bullmqQueues: () => gateway.listings.bullmqQueues(),
             links: linkSource(machine, gateway, replica.wallNow()),
           }
         : undefined,

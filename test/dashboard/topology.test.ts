@@ -128,5 +128,6 @@ it('The page Redis shows the keys of each database', async () => {
   await store.set('db12.greeting', 'hello')
   const page = await openDashboard(url, '', phone)
   await go(page, 'Redis')
+  await go(page, 'Usage')
   await sees(page.getByRole('row', { name: /^12 1 / }), '20 B')
 })

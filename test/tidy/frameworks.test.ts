@@ -17,6 +17,14 @@ it('no other file of the machine or the keyspace names a framework', () => {
   expect(others.filter(({ tree }) => FRAMEWORK.test(tree.text)).map(({ path }) => path)).toEqual([])
 })
 
+it('the machine and the keyspace do not use the decoders, so a wrong guess harms only a page', () => {
+  const core = [...readSources().values()].filter(
+    ({ path }) => isIn(path, 'node/machine') || isIn(path, 'node/keyspace'),
+  )
+  const importers = core.filter((source) => importsOf(source).some(({ file = '' }) => isIn(file, 'wire/frameworks')))
+  expect(importers.map(({ path }) => path)).toEqual([])
+})
+
 it('the other files use the rules through their index', () => {
   const inner = (file = '') => isIn(file, FOLDER) && file !== `${FOLDER}/index.ts`
   const importers = others.filter((source) => importsOf(source).some(({ file }) => inner(file)))

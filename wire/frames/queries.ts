@@ -11,12 +11,14 @@ import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/
 import type { FlowPage } from '../model/flow.ts'
 import type { JobRow } from '../model/job.ts'
 import type { BucketStatus, BucketTask, TaskProgress } from '../model/management/bucket.ts'
+import type { BullmqQueuePage } from '../model/management/bullmq.ts'
 import type { ClusterStatus } from '../model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage, SeekPlan } from '../model/management/groups.ts'
 import type { RedisUsage } from '../model/management/keyspace.ts'
 import type { NodeResources, SocketDetails } from '../model/management/member.ts'
 import type { UserMetadata, VirtualHostMetadata } from '../model/management/metadata.ts'
 import type { Problems } from '../model/management/problems.ts'
+import type { RedisKeyContent, RedisKeyPage } from '../model/management/redis-keys.ts'
 import type { AccessKey, DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
 import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../model/queue-settings.ts'
@@ -77,6 +79,12 @@ export interface QueryTypes {
   group: [GroupFields, GroupDetails]
   /** Previews what a seek would do to the group's position, without changing anything. */
   seekPlan: [GroupFields & { readonly seek?: GroupStart }, SeekPlan]
+
+  // Queries about Redis's keys.
+  /** `search` is a prefix of names. */
+  redisKeys: [Max & Paging & Pick<SortedPaging, 'search'>, RedisKeyPage]
+  redisKey: [Pick<SortedPaging, 'max' | 'offset'>, RedisKeyContent | null]
+  bullmqQueues: [Pick<SortedPaging, 'max' | 'offset' | 'search'>, BullmqQueuePage]
 
   // Queries about routing and schedules.
   exchange: [NoFields, ExchangeState]

@@ -4,11 +4,15 @@ import type { RedisKeyTotals, RedisScriptCost } from '../../../wire/model/manage
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 import { approximateSize } from '../io/size.ts'
+import { addBullmqCommand } from '../queues/bullmq.ts'
+import { addKeyCommands } from './redis-keys.ts'
 
 const TOTALS = ['KEYS', 'BYTES', 'MEMORY']
 
 export function addRedisCommands(program: Command): void {
   const redis = program.command('redis').description('show the keys and scripts of Redis clients')
+  addKeyCommands(redis)
+  addBullmqCommand(redis)
   const usage = redis
     .command('usage')
     .description('show keys and memory by database and by user, and the scripts that cost most')

@@ -8,6 +8,7 @@
 import { isUtf8 } from 'node:buffer'
 import { type Command, Option } from 'commander'
 import type { Message, StoredMessage, StreamMessage } from '../../../client/index.ts'
+import { type Task, type TaskMessage, taskOf, taskText } from '../../../wire/frameworks/task.ts'
 import { isJson } from './body.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
 import { escapeControls } from './terminal-text.ts'
@@ -17,12 +18,13 @@ export interface PrintOptions {
   readonly raw?: boolean
 }
 
-export type PrintMessage = (message: Printable) => Promise<void>
+/** A caller passes `task` if it has looked it up. By default, the task is read from the message. */
+export type PrintMessage = (message: Printable, task?: Task) => Promise<void>
 
 type Printable = StoredMessage & Pick<Message, 'partition' | 'offset'>
 
 const JSON_FIELDS =
-  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor, partition, offset and deadLetters if there are any'
+  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor, partition, offset, deadLetters and task if there are any'
 
 export function addPrintOptions(command: Command, jsonFields = JSON_FIELDS): Command {
   return command
@@ -45,7 +47,7 @@ export function printerOf({ json, raw }: PrintOptions): PrintMessage {
   return raw ? printRaw : printAsText
 }
 
-function printAsText(message: Printable): Promise<void> {
+function printAsText(message: Printable, task?: Task): Promise<void> {
   const { id, key, dedupId, correlationId, attempt, headers, partition, offset } = message
   const details = describeDetails(headers, {
     id,
@@ -56,7 +58,7 @@ function printAsText(message: Printable): Promise<void> {
     partition,
     offset,
   })
-  return printLine(`${message.topic} ${describeBody(bodyOf(message))}${details}`)
+  return printLine(`${message.topic} ${describeBody(bodyOf(message))}${taskLine(message, task)}${details}`)
 }
 
 /** Prints a message of a stream. In text output the line begins with `partition:offset`. */
@@ -79,12 +81,21 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
       key,
       body,
       deadLetters,
+      task: taskOf(message),
       ...(message.deleted && { deleted: true }),
     })
   }
   if (message.deleted) return printLine(`${partition}:${offset} (the key ${key} is deleted)`)
   const details = describeDetails(headers, { id, key, correlationId })
-  return printLine(`${partition}:${offset} ${topic} ${textIn(body) ?? describeBody(body)}${details}`)
+  return printLine(
+    `${partition}:${offset} ${topic} ${textIn(body) ?? describeBody(body)}${taskLine(message)}${details}`,
+  )
+}
+
+/** Like the other details, the task is shown only on a terminal, so that a pipe keeps one line for each message. */
+function taskLine(message: TaskMessage, known?: Task): string {
+  const task = process.stdout.isTTY && (known ?? taskOf(message))
+  return task ? `\n  task ${escapeControls(taskText(task))}` : ''
 }
 
 /** Most Kafka producers write text without a content type, so their bodies arrive as bytes. */
@@ -107,17 +118,17 @@ export function describeDetails(
   return lines.map((line) => `\n  ${escapeControls(line)}`).join('')
 }
 
-function printAsJson(message: Printable): Promise<void> {
-  return printJson(messageAsJson(message))
+function printAsJson(message: Printable, task?: Task): Promise<void> {
+  return printJson(messageAsJson(message, task))
 }
 
-export function messageAsJson(message: Printable): object {
+export function messageAsJson(message: Printable, task = taskOf(message)): object {
   const { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority } = message
   const body = bodyOf(message)
   const deadLetters = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
   const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
   const { dedupId, scheduledFor, partition, offset } = message
-  return { ...fields, ...deadLetters, dedupId, scheduledFor, partition, offset }
+  return { ...fields, ...deadLetters, dedupId, scheduledFor, partition, offset, task }
 }
 
 export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): Promise<void> {

@@ -1,5 +1,6 @@
 /** `meshmq queue peek`: prints the first ready messages of a queue without consuming them. */
 import type { Command } from 'commander'
+import { findTask } from '../../../client/admin/tasks.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printNote } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
@@ -26,7 +27,7 @@ function peek(name: string, options: PeekCommandOptions): Promise<void> {
     const queue = client.queue(name)
     const messages = await queue.peek({ max: options.max })
     const print = printerOf(options)
-    for (const message of messages) await print(message)
+    for (const message of messages) await print(message, await findTask(client.admin, name, message))
     if (messages.length > 0 || options.json) return
     const { unsettled, delayed, blocked = 0 } = await queue.stats()
     const parents = blocked === 0 ? '' : `, ${blocked} blocked by children`

@@ -1,5 +1,6 @@
 /** Formats messages with their state in a queue, and their errors, for `meshmq message` and `meshmq dlq show`. */
 import type { DeadLetter, LastError, ListedMessage, MessageState } from '../../../client/index.ts'
+import { type Task, taskText } from '../../../wire/frameworks/task.ts'
 import { formatBody } from '../io/output.ts'
 import { bodyOf, describeBody, messageAsJson } from '../io/print-message.ts'
 import { type Rows, tableLines } from '../io/table.ts'
@@ -14,28 +15,30 @@ const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE', 
 export function listedTable(
   state: MessageState,
   messages: readonly ListedMessage[],
+  tasks: readonly (Task | undefined)[],
 ): { headers: string[]; rows: Rows } {
   const isInFlight = state === 'in-flight'
-  const rows = messages.map((message) => {
+  const rows = messages.map((message, i) => {
     const { id, dueAt, since, timestamp, attempt, client } = message
     const about = isInFlight ? client || '(no name)' : headline(errorOf(message)) || '-'
     const time = (dueAt ?? since ?? timestamp).toISOString()
-    return [id, time, attempt, preview(about), preview(describeBody(bodyOf(message)))]
+    const task = tasks[i]
+    return [id, time, attempt, preview(about), preview(task ? taskText(task) : describeBody(bodyOf(message)))]
   })
   return { headers: ['ID', timeHeaders[state], 'ATTEMPT', isInFlight ? 'CLIENT' : 'ERROR', 'BODY'], rows }
 }
 
-export function listedAsJson(message: ListedMessage): object {
+export function listedAsJson(message: ListedMessage, task: Task | undefined): object {
   const { state, isDeadLetter, failures, lastError, dueAt, since, until, client, node } = message
   const fields = { state, isDeadLetter, failures, lastError, dueAt, since, until, client, node }
-  return { ...messageAsJson(message), ...fields, ...dedupFieldsOf(message) }
+  return { ...messageAsJson(message, task), ...fields, ...dedupFieldsOf(message) }
 }
 
 function dedupFieldsOf({ dedupId, holdsDedupId, processingList }: ListedMessage): object {
   return dedupId === undefined ? {} : { dedupId, holdsDedupId, processingList }
 }
 
-export function describeListed(message: ListedMessage): string {
+export function describeListed(message: ListedMessage, task: Task | undefined): string {
   const { id, state, topic, timestamp, dueAt, since, until, client, node, attempt, failures, lastError } = message
   const { key, priority, correlationId, contentType, scheduledFor, headers, deadLetters } = message
   const fields = Object.entries({
@@ -47,6 +50,7 @@ export function describeListed(message: ListedMessage): string {
       return value === undefined ? [] : [[name, value instanceof Date ? value.toISOString() : String(value)]]
     }),
     ...Object.entries(headers).map(([name, value]) => ['header', `${name}: ${formatBody(value)}`]),
+    ...(task === undefined ? [] : [['task', escapeControls(taskText(task))]]),
     ['body', describeBody(bodyOf(message))],
   ]
   const lines = tableLines(['MESSAGE', id], rows)

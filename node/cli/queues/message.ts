@@ -3,6 +3,7 @@
  * where `ls` and `remove` act on whole queues.
  */
 import { type Command, Option } from 'commander'
+import { findTask } from '../../../client/admin/tasks.ts'
 import type { ListedMessage, MessageSelector, MessageState, Queue } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -91,10 +92,15 @@ function addChange(command: Command, change: keyof typeof changes): void {
 }
 
 async function listMessages(name: string, options: ListOptions): Promise<void> {
-  const { messages, next } = await withClient(options, (client) => fetchPage(client.queue(name), options))
-  if (options.json) return printJson({ messages: messages.map(listedAsJson), next })
+  const { messages, next, tasks } = await withClient(options, async (client) => {
+    const page = await fetchPage(client.queue(name), options)
+    const tasks = []
+    for (const message of page.messages) tasks.push(await findTask(client.admin, name, message))
+    return { ...page, tasks }
+  })
+  if (options.json) return printJson({ messages: messages.map((each, i) => listedAsJson(each, tasks[i])), next })
   if (messages.length === 0) return printLine(`no ${options.state} messages`)
-  const { headers, rows } = listedTable(options.state, messages)
+  const { headers, rows } = listedTable(options.state, messages, tasks)
   await printTable(headers, rows, headers.slice(0, 2))
   if (next !== undefined) printNote(`for the next page add --after '${next}'`)
 }
@@ -116,12 +122,13 @@ async function fetchPage(queue: Queue, options: ListOptions): Promise<{ messages
 }
 
 async function showMessage(name: string, id: string, options: SelectOptions): Promise<void> {
-  const message = await withClient(options, (client) =>
-    client.queue(name).get(selectorOf(id, options), filterOf(options)),
-  )
+  const { message, task } = await withClient(options, async (client) => {
+    const message = await client.queue(name).get(selectorOf(id, options), filterOf(options))
+    return { message, task: message && (await findTask(client.admin, name, message)) }
+  })
   if (message === undefined) throw new MeshError('NotFound', `the queue '${name}' has no message ${id}`)
-  if (options.json) return printJson(listedAsJson(message))
-  await (options.raw ? printRaw(message) : printLine(describeListed(message)))
+  if (options.json) return printJson(listedAsJson(message, task))
+  await (options.raw ? printRaw(message) : printLine(describeListed(message, task)))
 }
 
 /** If an id is not found, the other messages are still changed, and then the command fails. */

@@ -1,16 +1,18 @@
 /** `meshmq queue`: shows, creates, binds, pauses, purges and deletes queues. */
 
 import type { Command } from 'commander'
-import type { Queue } from '../../../client/index.ts'
+import type { BullmqQueue, Client, Queue, QueueStats } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { parseDuration } from '../io/duration.ts'
 import { nameMatches } from '../io/name-pattern.ts'
-import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { addPeekCommand } from '../messages/peek.ts'
 import { addSendCommand } from '../messages/publish.ts'
 import { addReceiveCommand } from '../messages/receive.ts'
+import { printBullmqQueues, readBullmqQueues } from './bullmq.ts'
 import { formatBinding } from './exchange.ts'
 import { addInFlightCommand } from './in-flight.ts'
 import { addMoveCommand } from './move.ts'
@@ -155,10 +157,32 @@ export function addReadOptions(command: Command): Command {
 }
 
 async function listQueues(pattern: string | undefined, options: QueueCommandOptions): Promise<void> {
-  const all = await withClient(options, (client) => client.admin.queues({ consistent: options.local !== true }))
+  const [all, bullmq] = await withClient(
+    options,
+    async (client) =>
+      [
+        await client.admin.queues({ consistent: options.local !== true }),
+        options.json || options.local ? [] : await bullmqQueuesOf(client, pattern),
+      ] as const,
+  )
   const queues = all.filter(({ queue }) => pattern === undefined || nameMatches(pattern, queue))
   if (options.json) return printJson(queues)
-  if (queues.length === 0) return printLine(pattern === undefined ? 'no queues' : `no queue matches '${pattern}'`)
+  // Scripts pass the listed names to other commands, which do not apply to BullMQ's queues. So a pipe gets only a note.
+  const showsBullmq = bullmq.length > 0 && process.stdout.isTTY
+  if (queues.length > 0) await printQueues(queues)
+  else if (!showsBullmq) await printLine(pattern === undefined ? 'no queues' : `no queue matches '${pattern}'`)
+  if (showsBullmq && queues.length > 0) await printLine('')
+  if (showsBullmq) await printBullmqQueues(bullmq)
+  else if (bullmq.length > 0) printNote(`BullMQ has ${bullmq.length} more: see meshmq redis bullmq`)
+}
+
+function bullmqQueuesOf(client: Client, pattern: string | undefined): Promise<BullmqQueue[]> {
+  // A node of an older release does not know the query, and refuses it as forbidden if the user lacks `observe`.
+  const isUnknown = (error: unknown) => error instanceof MeshError && ['Unsupported', 'Forbidden'].includes(error.code)
+  return readBullmqQueues(client, pattern).catch((error) => (isUnknown(error) ? [] : Promise.reject(error)))
+}
+
+async function printQueues(queues: readonly QueueStats[]): Promise<void> {
   const hasBlocked = queues.some(({ blocked }) => blocked !== undefined)
   const rows = queues.map((stats) => [
     stats.queue,

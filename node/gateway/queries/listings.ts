@@ -13,13 +13,15 @@ import type {
   QueueRow,
   SortedPaging,
 } from '../../../wire/frames/queries.ts'
+import type { BullmqQueue } from '../../../wire/model/management/bullmq.ts'
 import type { NodeResources } from '../../../wire/model/management/member.ts'
-import { inSlices } from '../../base/time-slice.ts'
+import { inSlices, runInTimeSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import { EntryTimes } from './entry-times.ts'
 import type { Progress } from './health/progress.ts'
 import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
+import { BullmqQueues } from './redis/bullmq.ts'
 import { TopK } from './top-k.ts'
 
 const ROWS_MAX = 500
@@ -93,6 +95,18 @@ export class Listings {
     this.#options = options
     this.#rateHistory = new RateHistory(options)
     this.#times = new EntryTimes(options.bodies, options.clock)
+  }
+
+  /** Returns all queues of BullMQ, without the reasons of their failures. */
+  async bullmqQueues(): Promise<BullmqQueue[]> {
+    const { replica, clock, wallNow } = this.#options
+    const rows: BullmqQueue[] = []
+    const queues = new BullmqQueues(replica.machine, this.progress, wallNow())
+    await runInTimeSlices(
+      clock,
+      queues.visitAll((row) => rows.push(row)),
+    )
+    return rows
   }
 
   /** Called for each effect of an entry. */

@@ -132,7 +132,7 @@ export class RateHistory {
     if (!isSame) await inSlices(clock, machine.queues.all(), (queue) => this.#offer(queue))
     if (this.#isProgressStale && this.progress.isDue) {
       this.#isProgressStale = false
-      await runInTimeSlices(clock, this.progress.sample(machine))
+      await runInTimeSlices(clock, this.progress.sample(machine, this.#options.wallNow()))
     }
     this.#isSampling = false
   }

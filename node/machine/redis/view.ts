@@ -28,6 +28,7 @@ import type { Now } from './commands/polls.ts'
 import { othersOf } from './commands/streams.ts'
 import { residentBytes } from './directory.ts'
 import { isRequeue, pushedJobIdOf } from './frameworks/index.ts'
+import { KeyInspector } from './inspector.ts'
 import { entryStallMsMax, stallMsMaxOf } from './pipeline.ts'
 import { budgetOf } from './resident/budgets.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
@@ -48,6 +49,10 @@ export class RedisView {
 
   constructor(state: State) {
     this.#state = state
+  }
+
+  get keys(): KeyInspector {
+    return new KeyInspector(this.#state)
   }
 
   /**

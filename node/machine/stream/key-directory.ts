@@ -9,6 +9,7 @@ import { Heap } from '../base/heap.ts'
 import { Tally } from '../base/tally.ts'
 import { REGISTRATION_KEY } from '../redis/frameworks/keys.ts'
 import type { CompactedRow } from './compacted-row.ts'
+import type { KeySelection } from './key-selection.ts'
 import { NameIndex } from './name-index.ts'
 
 /** The fixed memory overhead of a Redis key in bytes, without its name and value. */
@@ -62,6 +63,7 @@ export class KeyDirectory {
   readonly registrationBytesByUser = new Tally()
   /** The number of keys whose values are in memory and not in the log. */
   residents = 0
+  selection: KeySelection | undefined
   readonly #positions = new Map<CompactedRow, number>()
   /** The hashes that have fields with a TTL, with the earliest expiry first. */
   readonly expiringFields = new Heap<CompactedRow>(
@@ -80,6 +82,7 @@ export class KeyDirectory {
     else if (addedKeys < 0) this.names[database]!.delete(name)
     if (Number.isFinite(fieldExpiryOf(previous))) this.expiringFields.remove(previous!)
     if (Number.isFinite(fieldExpiryOf(next))) this.expiringFields.put(next!)
+    this.selection?.update(name, next?.value)
     if (!REGISTRATION_KEY.test(name)) return
     if (next !== undefined) this.#countRegistration(next, 1)
     if (previous !== undefined) this.#countRegistration(previous, -1)

@@ -43,8 +43,9 @@ export class NameIndex {
     else names.delete(name)
   }
 
-  *withPrefix(prefix: string): Iterable<string> {
-    for (const name of this.#sorted.keys(prefix)) {
+  /** Yields the sorted names that have the prefix, without those before `first`. */
+  *withPrefix(prefix: string, first = prefix): Iterable<string> {
+    for (const name of this.#sorted.keys(first > prefix ? first : prefix)) {
       if (!name.startsWith(prefix)) return
       yield name
     }

@@ -57,9 +57,9 @@ const othersOfQueue = `bind consume consumers deadLetterCounts declare flowOf ge
 const others: Record<Kind, string> = {
   client: `broadcast close deadLetterCounts drain find flow getSchedule listen publish publishBatch queue request respond
     runSchedule schedule schedules status store stream subscribe transaction usage`,
-  admin: `addVirtualHost backup bucketStatus cluster connections consumerGroups exchanges exportDefinitions
+  admin: `addVirtualHost backup bucketStatus bullmqQueues cluster connections consumerGroups exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems queueOverrides queuePage queues route
-    redisUsage setLimit setResidentPrefixes setUser streams users virtualHosts`,
+    redisKey redisKeys redisUsage setLimit setResidentPrefixes setUser streams users virtualHosts`,
   queue: othersOfQueue,
   group: `${othersOfQueue} lag`,
   stream: 'append bind declare group read stats',

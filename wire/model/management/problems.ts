@@ -1,4 +1,5 @@
 /** The answer to the query `problems`: what needs an operator's attention now. */
+import type { BullmqQueue } from './bullmq.ts'
 import type { GroupSummary } from './groups.ts'
 import type { MemoryShare } from './memory.ts'
 
@@ -103,6 +104,10 @@ export interface Problems {
   readonly failingQueues: ProblemList<FailingQueue>
   /** Queues whose dead letters wait, sorted by the number of dead letters. Absent in the answers of release 0.4.0. */
   readonly deadLetters?: ProblemList<QueueWithDeadLetters>
+  /** BullMQ's queues with a backlog and no progress, by the size of the backlog. Absent in the answers of older nodes. */
+  readonly stalledBullmqQueues?: ProblemList<BullmqQueue>
+  /** BullMQ's queues with jobs that have failed in the last hour, by their number. Absent in the answers of older nodes. */
+  readonly failingBullmqQueues?: ProblemList<BullmqQueue>
   /** Limits that are nearly reached, sorted by the share that is used. */
   readonly limits: ProblemList<NearLimit>
   /** Schedules that cannot run, in the order of their creation. */

@@ -1,5 +1,7 @@
 /** Answers the query `problems`. It reads no messages, and the size of its answer does not grow with the cluster. */
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
+import { backlogOf } from '../../../../wire/frameworks/bullmq.ts'
+import type { BullmqQueue } from '../../../../wire/model/management/bullmq.ts'
 import type { GroupSummary } from '../../../../wire/model/management/groups.ts'
 import type { MemoryShare } from '../../../../wire/model/management/memory.ts'
 import {
@@ -15,6 +17,7 @@ import {
 } from '../../../../wire/model/management/problems.ts'
 import type { Machine } from '../../../machine/index.ts'
 import { pageSizeOf } from '../listings.ts'
+import { BullmqQueues } from '../redis/bullmq.ts'
 import { TopK } from '../top-k.ts'
 import { longest, type Progress } from './progress.ts'
 
@@ -30,6 +33,7 @@ export function* findProblems(
   progress: Progress,
   query: QueryRequest<'problems'>,
   wallMs: number,
+  mayRead: (name: string) => boolean,
 ): Generator<undefined, Problems> {
   const [max, thresholdMs] = [pageSizeOf(query), query.stalledMs ?? STALLED_MS]
   const groups = new Largest<GroupSummary>(max, ({ lag, inFlight = 0 }) => lag + inFlight)
@@ -54,6 +58,16 @@ export function* findProblems(
     if (view.deadLetters > 0) for (const row of deadLettersIn(machine, view.name)) dead.add(row)
     yield
   }
+  const bullmq = new BullmqQueues(machine, progress, wallMs)
+  const stalledBullmq = new Largest<BullmqQueue>(max, backlogOf)
+  const failingBullmq = new Largest<BullmqQueue>(max, ({ recentlyFailed }) => recentlyFailed)
+  yield* bullmq.visitAll((row) => {
+    if ((row.stalledMs ?? -1) >= thresholdMs) stalledBullmq.add(row)
+    if (row.recentlyFailed > 0) failingBullmq.add(row)
+  })
+  const { total, rows } = failingBullmq.list()
+  const withFailures: BullmqQueue[] = []
+  for (const row of rows) yield void withFailures.push(bullmq.withFailures(row, mayRead))
   const limits = new Largest<NearLimit>(max, ({ used, limit }) => used / limit)
   for (const some of allLimits(machine)) {
     for (const each of some) if (each.limit > 0 && each.used / each.limit >= LIMIT_SHARE) limits.add(each)
@@ -76,6 +90,8 @@ export function* findProblems(
     stalledQueues: stalled.list(),
     failingQueues: failing.list(),
     deadLetters: dead.list(),
+    stalledBullmqQueues: stalledBullmq.list(),
+    failingBullmqQueues: { total, rows: withFailures },
     limits: limits.list(),
     schedules: schedules.list(),
     scripts: scripts.list(),

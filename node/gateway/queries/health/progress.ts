@@ -5,6 +5,7 @@
 import type { Clock } from '../../../../raft/index.ts'
 import type { FailingQueue } from '../../../../wire/model/management/problems.ts'
 import type { GroupView, Machine, Positions, QueueView } from '../../../machine/index.ts'
+import { BullmqQueues } from '../redis/bullmq.ts'
 
 const FAILURES_KEPT_MS = 60_000
 /**
@@ -51,7 +52,7 @@ export class Progress {
   }
 
   /** Also drops the data of deleted queues and groups. */
-  *sample(machine: Machine): Generator<undefined, void> {
+  *sample(machine: Machine, wallMs: number): Generator<undefined, void> {
     this.#startMs ??= this.#clock.now()
     this.#samples++
     let visits = 0
@@ -65,6 +66,7 @@ export class Progress {
       visits++
       yield
     }
+    yield* new BullmqQueues(machine, this, wallMs).visitAll(() => visits++)
     this.#dueMs = this.#clock.now() + Math.min(PAUSE_MS_MAX, visits * PAUSE_MS_PER_VISIT)
     for (const [key, { sample }] of this.#backlogs) if (sample < this.#samples) this.#backlogs.delete(key)
     for (const id of this.#failures.keys()) yield void this.failuresOf(id)
@@ -81,6 +83,16 @@ export class Progress {
    */
   ofGroup(group: GroupView): (number | undefined)[] {
     return this.#agesOf(this.#observe(keyOf(group), group.positions()))
+  }
+
+  /**
+   * Returns for how long a backlog in Redis keys has existed with the same position. Undefined without a backlog. A
+   * position that is no longer known counts as unchanged.
+   */
+  ofBacklog(name: string, hasBacklog: boolean, position: number | undefined): number | undefined {
+    const key = `keys ${name}`
+    const positions = hasBacklog ? [position ?? this.#backlogs.get(key)?.positions[0] ?? -1] : []
+    return longest(this.#agesOf(this.#observe(key, positions)))
   }
 
   /** Records the deliveries of a queue that have ended since the previous sample. */

@@ -53,8 +53,10 @@ export const clusterQueries = {
     permission: needs('observe'),
     audit: 'none',
     isSerial: true,
-    answer: (query, { machine, listings, clock, wallNow }) =>
-      runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow())),
+    answer(query, { machine, listings, session, clock, wallNow }) {
+      const mayRead = (name: string) => session.may('read', name)
+      return runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow(), mayRead))
+    },
   },
   limits: {
     permission: needs('observe'),

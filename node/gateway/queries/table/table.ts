@@ -6,6 +6,7 @@ import type { FieldReader } from '../../query-fields.ts'
 import { needs } from '../permissions.ts'
 import { clusterQueries } from './cluster.ts'
 import { queueQueries } from './queues.ts'
+import { redisQueries } from './redis.ts'
 import { routingQueries } from './routing.ts'
 import type { Parsed, QueryRow, QueryTable } from './row.ts'
 import { streamQueries } from './streams.ts'
@@ -14,6 +15,7 @@ import { userQueries } from './users.ts'
 export const queryTable: QueryTable = {
   ...queueQueries,
   ...streamQueries,
+  ...redisQueries,
   ...routingQueries,
   ...clusterQueries,
   ...userQueries,

@@ -1,0 +1,59 @@
+/** Tests what the dashboard shows of job frameworks and of Redis's keys. */
+import { expect, it } from 'vitest'
+import { bullmqAt } from '../adapters/redis/bullmq.ts'
+import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { go, sees } from './actions.ts'
+import { openDashboard } from './browser.ts'
+
+const HTML = '<img src=x onerror=alert(1)>'
+
+it("A problem leads to BullMQ's failed job, tasks show their arguments, and users' HTML stays text", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const queue = await bullmqAt(mesh).withFailures('mail', ['timeout', HTML, HTML])
+  await queue.addBulk(new Array(60).fill({ name: 'send', data: {} }))
+  const headers = { task: 'mail.send', id: '1', argsrepr: `('${HTML}',)`, kwargsrepr: '{}' }
+  await redisAt(mesh)
+    .pipeline()
+    .lpush('celery', JSON.stringify({ body: 'gAQ=', headers, properties: {} }))
+    .hset('rq:job:ab-1', 'description', 'reports.render(7)')
+    .rpush('rq:queue:low', 'ab-1')
+    .zadd('retry', 1, JSON.stringify({ class: 'Invoice', jid: '5f', args: [HTML] }))
+    .exec()
+  const page = await openDashboard(mesh.url('n1'), '?stalledMs=0')
+  const click = (name: string) => page.getByRole('link', { name, exact: true }).click()
+  await sees(page.locator('.problems'), '60 BullMQ jobs ready, and none begun or ended')
+  const failed = page.locator('.problems li', {
+    hasText: `3 BullMQ jobs failed in the last hour, most often with: ${HTML}`,
+  })
+  await failed.getByRole('link').click()
+  await page.getByRole('row', { name: /^bull:mail .* 1 × timeout 60 0 0 0 0 0 3$/ }).waitFor()
+  await click(HTML)
+  await page.getByRole('row', { name: `failedReason ${HTML}` }).waitFor()
+
+  await go(page, 'Queues')
+  await click('60')
+  await click('Next →')
+  await page.getByRole('row', { name: '59 4', exact: true }).waitFor()
+
+  for (const [name, task] of [
+    ['celery', `Celery mail.send('${HTML}')`],
+    ['rq:queue:low', 'RQ reports.render(7)'],
+  ] as const) {
+    await go(page, 'Queues')
+    await click(name)
+    await page.getByRole('row', { name: task }).getByRole('link').click()
+    await page.locator('p', { hasText: task }).waitFor()
+  }
+
+  await go(page, 'Redis')
+  await click('Next →')
+  await page.getByRole('row', { name: /^celery list a queue 1/ }).waitFor()
+  await page.getByRole('searchbox', { name: 'Search keys by prefix' }).fill('bull:mail:1')
+  await page.getByRole('row', { name: /^bull:mail:1 hash in memory/ }).waitFor()
+  await page.getByRole('searchbox', { name: 'Search keys by prefix' }).fill('ret')
+  await click('retry')
+  await sees(page.locator('.elements'), `Sidekiq Invoice("${HTML}")`)
+  expect(await page.locator('main img').count()).toBe(0)
+})
