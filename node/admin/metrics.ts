@@ -16,6 +16,7 @@ import { snakeCase } from '../base/option-names.ts'
 import { nextTurn } from '../base/time-slice.ts'
 import type { Totals } from '../machine/index.ts'
 import { addBucket } from './bucket-metrics.ts'
+import { addBullmq } from './bullmq-metrics.ts'
 import { addLinks } from './link-metrics.ts'
 import { LoopStall } from './loop-stall.ts'
 import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process-metrics.ts'
@@ -118,6 +119,7 @@ export class NodeMetrics {
       if (state.redis !== undefined) addRedisUsage(scrape, state.redis, queueSeriesMax)
       addFailingScripts(scrape, state.failingScripts ?? [])
       await addQueues(scrape, state, queueSeriesMax)
+      if (state.bullmqQueues !== undefined) await addBullmq(scrape, await state.bullmqQueues(), queueSeriesMax)
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
       if (state.links !== undefined) await addLinks(scrape, state.links)
     }

@@ -53,7 +53,7 @@ export const areas: readonly Area[] = [
     name: 'wire',
     folder: 'wire',
     may: [],
-    layers: words('. collections model redis values message frames'),
+    layers: words('. collections model redis values message frames frameworks'),
     packages: { msgpackr: ['wire/values/msgpack.ts'] },
   },
   // The client for Node and the nodes read and write their WebSockets in the same way.
