@@ -26,7 +26,7 @@ function sentinelAt(mesh: LoopbackMesh, id = 'n1', options: RedisOptions = {}): 
 
 async function ask(sentinel: Redis, ...words: string[]): Promise<Record<string, string>[]> {
   const rows = (await sentinel.call('SENTINEL', ...words)) as string[][]
-  return rows.map((row) => Object.fromEntries(row.flatMap((name, i) => (i % 2 === 0 ? [[name, row[i + 1]]] : []))))
+  return rows.map((row) => Object.fromEntries(row.flatMap((name, i) => (i % 2 === 0 ? [[name, row[i + 1]!]] : []))))
 }
 
 /** Resolves with the leader, once every node knows the addresses of all nodes. */

@@ -9,7 +9,7 @@ import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
-import { ErrorReply, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
+import { ErrorReply, Latin1Reply } from '../../../keyspace/base/replies.ts'
 import { identityOf, type ScriptIdentity } from '../../../keyspace/script-identity.ts'
 import type { Connection, Plan, Request } from '../command.ts'
 import { planRange } from '../commands/stream-reads.ts'
@@ -200,7 +200,7 @@ function outcomeOf(conversion: Promise<unknown>): Preparation {
   )
 }
 
-function isErrorReply(reply: Reply): boolean {
+function isErrorReply(reply: unknown): boolean {
   return (reply instanceof Latin1Reply ? reply.reply : reply) instanceof ErrorReply
 }
 
