@@ -63,7 +63,13 @@ const everything = {
   podAnnotations: { 'example.com/team': 'shop' },
   nodeSelector: { disk: 'ssd' },
   tolerations: [{ key: 'broker', operator: 'Exists' }],
-  affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'zone' }] } },
+  affinity: {
+    podAntiAffinity: {
+      requiredDuringSchedulingIgnoredDuringExecution: [
+        { topologyKey: 'zone', labelSelector: { matchLabels: { app: 'mq' } } },
+      ],
+    },
+  },
 }
 
 describe('the chart', { timeout: MINUTES }, () => {
