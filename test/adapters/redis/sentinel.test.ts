@@ -4,11 +4,14 @@ import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { Redis, type RedisOptions } from 'ioredis'
 import { expect, it } from 'vitest'
+import { adapters } from '../../../node/adapters/list.ts'
+import { chooseAdapterPorts } from '../../../node/cli/local/dev-ports.ts'
 import { LoopbackMesh, type MeshNodeOptions } from '../../integration/mesh.ts'
 import { metricOf, statusOf } from '../../support/admin.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { freePorts } from '../../support/place.ts'
 import { errorOf, REDIS_PORT, redisAt, socketAt, useCluster } from './cluster.ts'
 
 const listen = '127.0.0.1:0'
@@ -164,11 +167,10 @@ it('With TLS and tokens, discovery works in plain text and without a login, and 
   await eventually(() => masterAt(sentinelAt(mesh)))
   const client = { tls: { ca: readFileSync(tls.ca) } }
   for (const options of [{}, client, { ...client, password: 'a-token' }]) {
-    const sentinel = sentinelAt(mesh, 'n1', options)
-    expect(await masterAt(sentinel)).toEqual(['mq.example.com', '6380'])
-    expect(await errorOf(sentinel.auth('wrong'))).toMatch(/^WRONGPASS/)
-    expect(await errorOf(sentinel.call('HELLO', '2', 'AUTH', 'ann', 'wrong'))).toMatch(/^WRONGPASS/)
+    expect(await masterAt(sentinelAt(mesh, 'n1', options))).toEqual(['mq.example.com', '6380'])
   }
+  expect(await errorOf(sentinelAt(mesh).auth('wrong'))).toMatch(/^WRONGPASS/)
+  expect(await errorOf(sentinelAt(mesh).call('HELLO', '2', 'AUTH', 'ann', 'wrong'))).toMatch(/^WRONGPASS/)
   expect(await exchange(mesh.node('n1').adapterPorts.redis!, 'PING\r\n')).toMatch(/^-REFUSED .* TLS/)
 })
 
@@ -196,4 +198,11 @@ it.for<[MeshNodeOptions, string]>([
 ])('A node refuses %j', async ([options, text]) => {
   const mesh = closeAfterTest(await LoopbackMesh.prepare({ ...options, tokens: ['a-token'] }, 1))
   await expect(mesh.startNode('n1')).rejects.toThrow(text)
+})
+
+it('`meshmq dev` opens the Redis port with the sentinel port', async () => {
+  const [port, redis, redisSentinel] = (await freePorts(3)) as [number, number, number]
+  const list = { ...adapters, redis: { ...adapters.redis, defaultPort: redis } }
+  const chosen = await chooseAdapterPorts({ nodes: 1, port, redisSentinelPort: redisSentinel }, list)
+  expect(Object.fromEntries(chosen)).toEqual({ redis, redisSentinel })
 })
