@@ -30,6 +30,9 @@ const TICK_MS = 10
  */
 const TIMER_FRACTION = 1 / 3
 
+/** After a long entry, a peer counts as blocked while it has been silent for more than this many heartbeats. */
+const STALLED_HEARTBEATS = 2
+
 /** The most data applied in one event-loop turn, so that other work is not starved. */
 const APPLY_BYTES_MAX = 1024 * 1024
 
@@ -74,6 +77,8 @@ export class RaftDriver {
   readonly #ticker: Ticker
   readonly #stalls: ExpectedStalls
   readonly #timerTicksMax: number
+  readonly #electionTicks: number
+  readonly #stalledTicks: number
   /** The writes in flight, in the order in which storage will confirm them. */
   readonly #writes: Write[] = []
   /** The driver must apply entries up to this index. After a checkpoint install, the applied index may be higher. */
@@ -82,6 +87,7 @@ export class RaftDriver {
   #expensiveIndex: LogIndex = 0
   /** The last long entry that was about to be applied. */
   #longIndex: LogIndex = 0
+  #isPeerStalled = false
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
   /**
@@ -108,7 +114,9 @@ export class RaftDriver {
     this.#pendingReads = new PendingReads(Math.floor(options.random() * 2 ** 48))
     this.#stalls = new ExpectedStalls(options.clock)
     const tickMs = options.tickMs ?? TICK_MS
-    const { electionTicks } = { ...RAFT_DEFAULTS, ...options.tuning }
+    const { electionTicks, heartbeatTicks } = { ...RAFT_DEFAULTS, ...options.tuning }
+    this.#electionTicks = electionTicks
+    this.#stalledTicks = STALLED_HEARTBEATS * heartbeatTicks
     this.#timerTicksMax = Math.max(1, Math.floor(electionTicks * TIMER_FRACTION))
     this.#ticker = new Ticker(options.clock, tickMs, (ticks) => this.#tick(ticks))
   }
@@ -174,6 +182,7 @@ export class RaftDriver {
   }
 
   peerDown(id: NodeId): void {
+    this.#stalls.peerDown(id)
     this.#run(() => this.#core.peerDown(id))
   }
 
@@ -309,12 +318,24 @@ export class RaftDriver {
         this.#isAwaited = false
         this.#process(this.#core.ready())
       }
+      this.#reportPeerStall()
       if (this.#core.hasReady()) this.#markDirty()
       const dueTicks = this.#pendingReads.isWaiting ? 1 : this.#core.dueTicks
       if (dueTicks < Number.POSITIVE_INFINITY) this.#ticker.wakeIn(Math.min(dueTicks, this.#timerTicksMax))
     } catch (error) {
       this.#fail(error)
     }
+  }
+
+  #reportPeerStall(): void {
+    const core = this.#core
+    const isStalled =
+      this.excusesSilence &&
+      core.isLeader &&
+      this.#stalls.isPeerStalled(core.appliedIndex, core.peersHeardWithin(this.#stalledTicks))
+    if (isStalled === this.#isPeerStalled) return
+    this.#isPeerStalled = isStalled
+    this.#machine.onPeerStall?.(isStalled)
   }
 
   #tick(ticks: number): void {
@@ -330,7 +351,10 @@ export class RaftDriver {
     this.#write(ready)
     for (const load of ready.loads) this.#load(load)
     for (const result of ready.reads) this.#pendingReads.handleResult(result)
-    if (ready.committed !== undefined) this.#committedIndex = ready.committed.last
+    if (ready.committed !== undefined) {
+      this.#committedIndex = ready.committed.last
+      this.#stalls.committed(ready.committed.last)
+    }
     if (ready.leadership !== undefined) this.#machine.onRoleChange(ready.leadership)
     if (ready.install !== undefined) this.#machine.onInstall(ready.install)
     if (ready.trusted > 0) this.#machine.onTrusted(ready.trusted)
@@ -338,7 +362,12 @@ export class RaftDriver {
   }
 
   #write({ reset, hardState, entries, token, messagesAfterSync }: Ready): void {
-    for (const entry of entries) this.#expectStall(entry)
+    for (const entry of entries) {
+      const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
+      if (stallMsMax === 0) continue
+      if (this.#core.isLeader) this.#stalls.proposed(entry.index, stallMsMax)
+      else this.#stalls.expect(entry.index, stallMsMax)
+    }
     if (token !== undefined) {
       this.#writes.push({ token, messages: messagesAfterSync })
       const hasBatch = hardState !== undefined || entries.length > 0
@@ -407,20 +436,15 @@ export class RaftDriver {
    */
   #postpones(entry: Entry): boolean {
     if (entry.index <= this.#expensiveIndex) return false
-    // The entry may be from an earlier run of the process, so this process need not have appended it.
-    const isLong = this.#expectStall(entry)
-    if (!isLong && !this.#machine.isExpensive?.(entry)) return false
+    const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
+    if (stallMsMax === 0 && !this.#machine.isExpensive?.(entry)) return false
     this.#expensiveIndex = entry.index
-    if (!isLong) return true
+    if (stallMsMax === 0) return true
+    // The entry may be from an earlier run of the process, so this process need not have appended it.
+    this.#stalls.expect(entry.index, stallMsMax)
     this.#longIndex = entry.index
     this.#machine.beforeStall?.()
     return true
-  }
-
-  #expectStall(entry: Entry): boolean {
-    const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
-    if (stallMsMax > 0) this.#stalls.expect(entry.index, stallMsMax)
-    return stallMsMax > 0
   }
 
   /**
@@ -440,7 +464,7 @@ export class RaftDriver {
     this.#core.applied(entry.index)
     if (startMs === undefined) return
     const stallMs = this.#clock.now() - startMs
-    this.#stalls.applied(stallMs)
+    this.#stalls.applied(stallMs, this.#core.peersHeardWithin(this.#electionTicks))
     this.#machine.afterStall?.(stallMs)
   }
 

@@ -96,6 +96,8 @@ export class Raft {
   #adoptTerm(message: Message): boolean {
     const state = this.#state
     if (message.type === 'voteRequest') {
+      // A leader that campaigns has restarted or stepped down. While its silence is excused, no timer would end its lease.
+      if (message.from === state.leader && state.isSilenceExcused) state.forgetLeader()
       // Within the leader's lease a node grants no vote and does not adopt a candidate's term (trap 8). A leadership
       // transfer is the exception.
       if (state.inLease && message.transfer === undefined) return false
@@ -249,8 +251,19 @@ export class Raft {
    */
   excuseSilence(): void {
     const state = this.#state
-    if (state.role === 'leader') state.excusedTick = state.ticks
-    else if (state.leader !== undefined) state.timer.reset()
+    state.excusedTick = state.ticks
+    if (state.role !== 'leader' && state.leader !== undefined) state.timer.reset()
+  }
+
+  get isLeader(): boolean {
+    return this.#state.role === 'leader'
+  }
+
+  /** The peers that have responded to this leader within that many ticks. None if this member does not lead. */
+  peersHeardWithin(ticks: number): NodeId[] {
+    const state = this.#state
+    if (state.role !== 'leader') return []
+    return state.progress.filter(({ activeTick }) => state.ticks - activeTick <= ticks).map(({ member }) => member.id)
   }
 
   /** Makes a leader send heartbeats and its commit index at once. Has no effect on other members. */

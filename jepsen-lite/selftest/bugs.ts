@@ -672,6 +672,13 @@ export const simulatedBugs: readonly SimulatedBug[] = [
     why: 'clients cannot tell the extra election from the one that the fault causes',
   },
   {
+    name: 'excuse of silence that ends early',
+    rule: 'a long script causes no election',
+    simulator: 'core',
+    planted: 'end the excuse with the own stall',
+    why: 'a busy machine causes elections as well, and clients cannot tell them apart',
+  },
+  {
     name: 'log cut at the first bad record',
     rule: 'the confirmations of a node that may have lost data do not count',
     simulator: 'system',

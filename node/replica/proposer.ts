@@ -75,6 +75,7 @@ export class Proposer implements FrameInbox {
   #scheduled = false
   /** Set once this node leads and has applied the first entry of its term. */
   #timeBase: TimeBase | undefined
+  #isTimeHeld = false
   #machine: Pick<Machine, 'version'> | undefined
   #wallMs = 0
   #cancelRetry: (() => void) | undefined
@@ -158,6 +159,12 @@ export class Proposer implements FrameInbox {
     if (this.#timeBase !== undefined) this.#timeBase = { ...this.#timeBase, sinceMs: this.#timeBase.sinceMs + ms }
   }
 
+  /** Stops machine time while another node is still in the stall, since its clients cannot renew anything. */
+  holdTime(isHeld: boolean): void {
+    this.#timeBase &&= { timeMs: this.#timeMs(this.#timeBase), sinceMs: this.#options.clock.now() }
+    this.#isTimeHeld = isHeld
+  }
+
   /** Re-arms the wall-clock timer in case the clock has jumped. Call about once a second. */
   checkClock(): void {
     this.#clockTimers.rearm()
@@ -221,6 +228,7 @@ export class Proposer implements FrameInbox {
   }
 
   #timeMs(base: TimeBase): number {
+    if (this.#isTimeHeld) return base.timeMs
     return base.timeMs + (this.#options.clock.now() - base.sinceMs)
   }
 }

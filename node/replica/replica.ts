@@ -367,6 +367,10 @@ export class Replica implements StateMachine {
       this.#options.config.logger.warn('a long Redis script has blocked this node', { ms: Math.round(ms) })
   }
 
+  onPeerStall(isStalled: boolean): void {
+    this.proposer.holdTime(isStalled)
+  }
+
   apply(entry: Entry): void {
     if (entry.type === EntryType.command) {
       const effects = this.machine.apply(entry.index, entry.term, entry.data)

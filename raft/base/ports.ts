@@ -112,6 +112,8 @@ export interface StateMachine {
   beforeStall?(): void
   /** Called after a long entry was applied, with the time that this took. */
   afterStall?(ms: number): void
+  /** Tells a leader when a peer, which may be slower or earlier, begins and ceases to be blocked by a long entry. */
+  onPeerStall?(isStalled: boolean): void
   /** While this is true, the driver applies no committed entries. Call RaftDriver.resume() when it has become false. */
   readonly isPaused?: boolean
   onRoleChange(change: RoleChange): void

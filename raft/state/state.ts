@@ -84,7 +84,7 @@ export class RaftState {
   /** Ticks since this process began. */
   ticks = 0
   /** The last tick at which the silence of peers was expected. A leader counts their silence from then on. */
-  excusedTick = 0
+  excusedTick = Number.NEGATIVE_INFINITY
   /** Elections in which this node was a candidate; pre-votes do not count. For tests and metrics. */
   elections = 0
   /** The vote responses of this node's current election campaign. They are kept after the campaign is won. */
@@ -250,6 +250,11 @@ export class RaftState {
   get inLease(): boolean {
     if (this.#role === 'leader') return true
     return this.#leader !== undefined && this.timer.elapsedTicks < this.tuning.electionTicks
+  }
+
+  /** Whether the silence of peers was expected within the last election timeout (stalls.ts). */
+  get isSilenceExcused(): boolean {
+    return this.ticks - this.excusedTick < this.tuning.electionTicks
   }
 
   /** Whether this node knows of no leader, and of no election in progress. */

@@ -4,6 +4,8 @@
  */
 
 const numberBytes = 4
+/** Commands from this number on are long entries: each member blocks while it applies them (raft/stalls.ts). */
+export const firstLongCommand = 2 ** 30
 
 export function encodeCommand(command: number, paddingBytes: number): Uint8Array {
   const data = new Uint8Array(numberBytes + paddingBytes)

@@ -9,12 +9,13 @@ import type { NodeId } from '../../raft/index.ts'
 import type { Trace } from '../simulation/trace.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
+import { checkLongEntry, type Stalls } from './long-entries.ts'
 import type { Network } from './network.ts'
 import type { SimulatedNode } from './node.ts'
 import type { FinalCheckKind } from './swarm.ts'
 
 export interface CheckContext {
-  readonly kind: FinalCheckKind
+  readonly kind: FinalCheckKind | 'longEntry'
   /** The number of configured members. */
   readonly members: number
   /** The nodes that are still voters. */
@@ -22,6 +23,8 @@ export interface CheckContext {
   readonly network: Network
   readonly trace: Trace
   readonly random: Random
+  readonly stalls: Stalls
+  readonly proposeLong: (leader: SimulatedNode) => void
   /** Advances simulated time; ends early when `until` holds. */
   readonly run: (ms: number, until?: () => boolean) => Promise<void>
 }
@@ -54,6 +57,7 @@ export class FinalCheck {
     else if (kind === 'deafFollower') await this.#cutOffFollower(false)
     else if (kind === 'isolatedLeader') await this.#isolateLeader()
     else if (kind === 'deadLeader') await this.#killLeader()
+    else await checkLongEntry(this.#context, (node) => this.#cutOff(node, true))
   }
 
   /** Resets all sockets, so that no delayed message of the fault phase arrives, for example from a dead leader. */

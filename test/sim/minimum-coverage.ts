@@ -16,4 +16,5 @@ export const minimumCoverage: Partial<Record<keyof RunCounts, number>> = {
   pauses: 2_000,
   checkpoints: 1_200,
   installs: 700,
+  stalls: 1_000,
 }

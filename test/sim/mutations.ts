@@ -225,4 +225,27 @@ const checkpoints: readonly Mutation[] = [
   ]),
 ]
 
-export const mutations: readonly Mutation[] = [...elections, ...replication, ...durability, ...checkpoints]
+const stalls: readonly Mutation[] = [
+  mutate('end the excuse with the own stall', 'ADR 67: other members may be slower', [
+    'raft/stalls.ts',
+    'const AFTERMATH_FACTOR = 2',
+    'const AFTERMATH_FACTOR = 0',
+  ]),
+  mutate('excuse silence without end', 'ADR 67: a leader that fails silently is replaced after the excuse', [
+    'raft/stalls.ts',
+    'this.#clock.now() >= this.#aftermathUntilMs',
+    'false',
+  ]),
+  mutate('excuse silence before the commit', 'ADR 67: nobody applies an entry that its leader has not committed', [
+    'raft/driver.ts',
+    'if (this.#core.isLeader) this.#stalls.proposed(',
+    'if (false) this.#stalls.proposed(',
+  ]),
+  mutate('excuse a leader that campaigns', 'ADR 67: it has restarted or stepped down', [
+    'raft/raft.ts',
+    'message.from === state.leader && state.isSilenceExcused',
+    'false',
+  ]),
+]
+
+export const mutations: readonly Mutation[] = [...elections, ...replication, ...durability, ...checkpoints, ...stalls]

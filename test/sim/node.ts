@@ -30,7 +30,8 @@ import type { Trace } from '../simulation/trace.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
 import { CheckpointDisk, Checkpointing, type SimulatedCheckpoint } from './checkpointing.ts'
-import { commandOf } from './commands.ts'
+import { commandOf, firstLongCommand } from './commands.ts'
+import type { Stalls } from './long-entries.ts'
 import type { Network } from './network.ts'
 import type { Oracle } from './oracle.ts'
 import { newProcessState, type ProcessState } from './process-state.ts'
@@ -41,6 +42,7 @@ import { watchedLog } from './watched-log.ts'
 export interface World {
   readonly ids: readonly NodeId[]
   readonly swarm: Swarm
+  readonly stalls: Stalls
   readonly scheduler: Scheduler
   readonly network: Network
   readonly oracle: Oracle
@@ -61,6 +63,8 @@ export type Moment = 'sentVote' | 'writing' | 'elected' | 'firstCommit' | 'commi
 
 const group = { id: 1, incarnation: 1 }
 const directory = '/wal'
+
+const isLong = ({ type, data }: Entry) => type === EntryType.command && commandOf(data) >= firstLongCommand
 
 export class SimulatedNode {
   readonly id: NodeId
@@ -94,6 +98,10 @@ export class SimulatedNode {
 
   get isPaused(): boolean {
     return this.#current?.clock.paused === true
+  }
+
+  get isBlocked(): boolean {
+    return this.#current?.clock.isBlocked === true
   }
 
   get role(): RoleChange | undefined {
@@ -277,6 +285,7 @@ export class SimulatedNode {
       generateClusterId: () => `cluster-${random.uint32()}`,
       machine: {
         apply: (entry) => this.#apply(state, entry),
+        stallMsMax: (entry) => (isLong(entry) ? this.#world.stalls.msMax : 0),
         onRoleChange: (change) => this.#changeRole(state, change),
         onInstall: (offer) => state.checkpointing?.offer(offer),
         onTrusted: () => {},
@@ -332,7 +341,7 @@ export class SimulatedNode {
     if (this.#current !== state) return
     const { network, oracle, onMoment } = this.#world
     oracle.onSend(message)
-    network.send(message)
+    state.clock.emit(() => network.send(message))
     if (message.type === 'voteResponse' && message.granted && !message.pre) onMoment(this, 'sentVote')
   }
 
@@ -347,6 +356,7 @@ export class SimulatedNode {
     state.stateHash = Math.imul(state.stateHash ^ contentHash(entry), 0x01000193) ^ term
     trace.note('apply', this.id, index, term)
     oracle.onApply(this.id, entry, state.stateHash)
+    if (isLong(entry)) this.#block(state)
     const proposal = state.proposals.get(index)
     if (proposal !== undefined) {
       state.proposals.delete(index)
@@ -354,6 +364,12 @@ export class SimulatedNode {
       if (proposal.term === term) this.#acknowledge(entry, proposal.command, onAcknowledged)
     }
     if (isNewCommit && this.claimsToLead) this.#notifyCommit(state)
+  }
+
+  #block({ clock }: ProcessState): void {
+    const ms = this.#world.stalls.draw()
+    this.#world.trace.note('block', this.id, Math.round(ms))
+    clock.block(ms)
   }
 
   #notifyCommit(state: ProcessState): void {

@@ -11,6 +11,7 @@ import { Trace } from '../simulation/trace.ts'
 import { Violation } from '../simulation/violation.ts'
 import { Random } from '../support/random.ts'
 import { FinalCheck } from './final-check.ts'
+import { Stalls } from './long-entries.ts'
 import { Nemesis } from './nemesis.ts'
 import { Network, normalConditions } from './network.ts'
 import { SimulatedNode, type World } from './node.ts'
@@ -36,6 +37,7 @@ export interface RunCounts {
   wipes: number
   checkpoints: number
   installs: number
+  stalls: number
   steps: number
   simulatedMs: number
 }
@@ -64,6 +66,7 @@ class Run {
   readonly #nemesis: Nemesis
   readonly #workload: Workload
   readonly #random: Random
+  readonly #stalls: Stalls
   #healedMs = 0
   /** The term in which the healed cluster was given its commands. */
   #proposedInTerm = 0
@@ -75,6 +78,8 @@ class Run {
     this.#seed = seed
     this.#swarm = drawSwarm(random.fork())
     this.#random = random
+    // Its generator is not a fork, which would shift the draws of the runs without long entries.
+    this.#stalls = new Stalls(new Random(-seed))
     const { print } = options
     if (print !== undefined) print(JSON.stringify(this.#swarm))
     this.#trace = new Trace(() => this.#scheduler.now(), print)
@@ -87,6 +92,7 @@ class Run {
     const world: World = {
       ids,
       swarm: this.#swarm,
+      stalls: this.#stalls,
       scheduler: this.#scheduler,
       network: this.#network,
       oracle: this.#oracle,
@@ -111,12 +117,14 @@ class Run {
       await this.#injectFaults()
       await this.#heal()
       await new FinalCheck({
-        kind: this.#swarm.finalCheck,
+        kind: this.#swarm.hasLongEntries ? 'longEntry' : this.#swarm.finalCheck,
         members: this.#nodes.length,
         nodes: this.#healthy(),
         network: this.#network,
         trace: this.#trace,
         random: this.#random,
+        stalls: this.#stalls,
+        proposeLong: (leader) => this.#workload.propose(leader, true),
         run: (ms, until) => this.#advance(ms, until),
       }).run()
       this.#checkResults()
@@ -156,12 +164,18 @@ class Run {
     }
     const began = this.#scheduler.now()
     const wanted = new Set<number>()
-    await this.#advance(healedWithinMs, () => {
+    await this.#advance(this.#healedWithinMs, () => {
       this.#proposeInTerm(wanted)
       return wanted.size > 0 && this.#isHealthy(wanted)
     })
     this.#healedMs = this.#scheduler.now() - began
     if (wanted.size === 0 || !this.#isHealthy(wanted)) this.#reportUnhealed(wanted)
+  }
+
+  /** A restarted node may have to apply each long entry again, and the last one excuses silence for a while. */
+  get #healedWithinMs(): number {
+    const { longEntries } = this.#workload
+    return healedWithinMs + (longEntries === 0 ? 0 : (longEntries + 2) * this.#stalls.msMax)
   }
 
   /**
@@ -193,6 +207,7 @@ class Run {
     const { committedIndex } = this.#oracle
     return healthy.every(
       (node) =>
+        !node.isBlocked &&
         node.applied === committedIndex &&
         node.role?.leader === leaders[0]?.id &&
         node.stateHash === leaders[0]?.stateHash,
@@ -204,7 +219,7 @@ class Run {
     const missing = [...wanted].filter((command) => !this.#workload.acknowledged.has(command))
     throw new Violation(
       'the cluster recovers when faults end',
-      `after ${healedWithinMs} ms: committed ${this.#oracle.committedIndex}, proposed ${wanted.size}, ` +
+      `after ${this.#healedWithinMs} ms: committed ${this.#oracle.committedIndex}, proposed ${wanted.size}, ` +
         `not acknowledged ${missing.join(' ') || 'none'}\n${nodes.join('\n')}`,
     )
   }
@@ -262,6 +277,7 @@ class Run {
       wipes,
       checkpoints: this.#nodes.filter(({ store }) => store.current !== undefined).length,
       installs: this.#nodes.reduce((sum, { installs }) => sum + installs, 0),
+      stalls: this.#stalls.count,
       steps: this.#scheduler.steps,
       simulatedMs: this.#scheduler.now(),
     }

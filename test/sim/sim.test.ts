@@ -89,6 +89,7 @@ describe('the report', () => {
       wipes: 0,
       checkpoints: 0,
       installs: 0,
+      stalls: 1,
       steps: 0,
       simulatedMs: 0,
     },

@@ -82,6 +82,8 @@ export interface Swarm {
   /** Mean interval between two checkpoints of a member, each followed by log compaction; 0: no checkpoints. */
   readonly checkpointEveryMs: number
   readonly finalCheck: FinalCheckKind
+  /** Some entries block each member that applies them, and the run ends with a check of long-entries.ts instead. */
+  readonly hasLongEntries: boolean
 }
 
 export function drawSwarm(random: Random): Swarm {
@@ -106,6 +108,7 @@ export function drawSwarm(random: Random): Swarm {
     clockSkew: random.pick([0, 0.001, 0.05]),
     checkpointEveryMs: random.pick([0, 300, 1500, 6000]),
     finalCheck: nodes === 1 ? 'none' : random.pick(finalCheckKinds),
+    hasLongEntries: random.fraction() >= 0.8,
   }
 }
 

@@ -8,17 +8,19 @@
 import type { LogIndex } from '../../raft/index.ts'
 import type { Scheduler } from '../simulation/scheduler.ts'
 import type { Random } from '../support/random.ts'
-import { encodeCommand } from './commands.ts'
+import { encodeCommand, firstLongCommand } from './commands.ts'
 import type { SimulatedNode } from './node.ts'
 import type { Swarm } from './swarm.ts'
 
 /** The timeout of a read, as a real client would have one. */
 const readTimeoutMs = 2000
+const longEntriesPerSecond = 0.3
 
 export class Workload {
   /** Command → the index at which it was acknowledged. */
   readonly acknowledged = new Map<number, LogIndex>()
   reads = 0
+  longEntries = 0
   readonly #scheduler: Scheduler
   readonly #random: Random
   readonly #swarm: Swarm
@@ -46,6 +48,7 @@ export class Workload {
     const { proposalsPerSecond, readsPerSecond } = this.#swarm
     this.#repeat(proposalsPerSecond, () => this.#proposeBurst())
     this.#repeat(readsPerSecond, () => this.#read())
+    if (this.#swarm.hasLongEntries) this.#repeat(longEntriesPerSecond, () => this.#proposeLong())
   }
 
   stop(): void {
@@ -53,8 +56,8 @@ export class Workload {
   }
 
   /** Proposes one command to this node. Returns its number, or undefined if the node rejects it. */
-  propose(node: SimulatedNode): number | undefined {
-    const command = ++this.#commands
+  propose(node: SimulatedNode, isLong = false): number | undefined {
+    const command = ++this.#commands + (isLong ? firstLongCommand : 0)
     const data = encodeCommand(command, this.#random.below(this.#swarm.commandBytesMax))
     return node.propose(command, data) ? command : undefined
   }
@@ -74,6 +77,11 @@ export class Workload {
     const node = this.#random.pick(leaders)
     const burst = 1 + this.#random.below(this.#swarm.burstMax)
     for (let i = 0; i < burst; i++) this.propose(node)
+  }
+
+  #proposeLong(): void {
+    const leader = this.#nodes.find((node) => node.claimsToLead)
+    if (leader !== undefined && this.propose(leader, true) !== undefined) this.longEntries++
   }
 
   #read(): void {

@@ -4,6 +4,9 @@
  * A paused process (a stalled event loop, a stopped virtual machine) runs no callbacks, and those that came due run at
  * once when it resumes. A dead process never runs again. Each clock has its own offset and its own speed, so that no
  * code can depend on synchronized clocks.
+ *
+ * A blocked process is in the middle of a long computation. Unlike a pause, a block begins within a callback, and the
+ * rest of that callback already sees the time at which the block ends.
  */
 import type { Clock } from '../../raft/base/ports.ts'
 import type { Scheduler } from './scheduler.ts'
@@ -16,6 +19,8 @@ export class NodeClock implements Clock {
   readonly #speed: number
   #state: 'running' | 'paused' | 'dead' = 'running'
   #waiting: (() => void)[] = []
+  /** Undefined unless the process is blocked. `untilMs` is simulated time. */
+  #block: { readonly untilMs: number; readonly output: (() => void)[] } | undefined
   /** The number of callbacks that the process has run. */
   turns = 0
 
@@ -27,16 +32,21 @@ export class NodeClock implements Clock {
   }
 
   get paused(): boolean {
-    return this.#state === 'paused'
+    return this.#state === 'paused' || this.isBlocked
+  }
+
+  get isBlocked(): boolean {
+    return this.#block !== undefined
   }
 
   now(): number {
-    return this.#zero + this.#scheduler.now() * this.#speed
+    return this.#zero + (this.#block?.untilMs ?? this.#scheduler.now()) * this.#speed
   }
 
   setTimer(ms: number, callback: () => void): () => void {
     let cancelled = false
-    const cancelEvent = this.#scheduler.after(ms / this.#speed, () => {
+    const blockedMs = this.#block === undefined ? 0 : this.#block.untilMs - this.#scheduler.now()
+    const cancelEvent = this.#scheduler.after(blockedMs + ms / this.#speed, () => {
       this.run(() => {
         if (!cancelled) callback()
       })
@@ -53,11 +63,31 @@ export class NodeClock implements Clock {
 
   /** Runs a callback in the process: now, when a pause ends, or never if the process is dead. */
   run(callback: () => void): void {
-    if (this.#state === 'running') {
+    if (this.paused) this.#waiting.push(callback)
+    else if (this.#state === 'running') {
       this.turns++
       NodeClock.current = this
       callback()
-    } else if (this.#state === 'paused') this.#waiting.push(callback)
+    }
+  }
+
+  /** Lets the running callback take `ms` of simulated time. */
+  block(ms: number): void {
+    const untilMs = (this.#block?.untilMs ?? this.#scheduler.now()) + ms
+    const block = { untilMs, output: this.#block?.output ?? [] }
+    this.#block = block
+    this.#scheduler.after(untilMs - this.#scheduler.now(), () => {
+      if (this.#block !== block) return
+      this.#block = undefined
+      for (const send of block.output) send()
+      if (!this.paused) this.#runWaiting()
+    })
+  }
+
+  /** Sends output of the process: now, when a block ends, or never if the process dies before that. */
+  emit(send: () => void): void {
+    if (this.#block === undefined) send()
+    else this.#block.output.push(send)
   }
 
   pause(): void {
@@ -67,6 +97,10 @@ export class NodeClock implements Clock {
   resume(): void {
     if (this.#state !== 'paused') return
     this.#state = 'running'
+    if (!this.paused) this.#runWaiting()
+  }
+
+  #runWaiting(): void {
     const due = this.#waiting
     this.#waiting = []
     for (const callback of due) this.defer(callback)
@@ -74,6 +108,7 @@ export class NodeClock implements Clock {
 
   kill(): void {
     this.#state = 'dead'
+    this.#block = undefined
     this.#waiting = []
   }
 }

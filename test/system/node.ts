@@ -54,6 +54,8 @@ export type Moment = 'sentVote' | 'writing' | 'elected' | 'acknowledged' | 'rais
 /** The wall-clock time at simulated time 0. */
 export const EPOCH_MS = 1_700_000_000_000
 const PEER_PING_MS = 2_000
+/** More work than a short attempt of a Redis script can do. */
+const LONG_UNITS = 5_500_000
 
 /** Counts of a node's storage operations other than log appends. */
 export interface StorageWork {
@@ -89,6 +91,8 @@ export class SimulatedNode {
   bucket: { readonly open: (clock: NodeClock, name: string) => ObjectStore; readonly localBytes: number } | undefined
   /** The heap that the next process measures. Default: it measures none. */
   heap: Heap | undefined
+  /** Draws the time for which a long attempt of a Redis script blocks this node. Default: it takes no time. */
+  drawStallMs: (() => number) | undefined
   /** The error of the wall clock in milliseconds: the current one, and the largest so far. */
   #wallOffsetMs = 0
   #wallOffsetMsMax = 0
@@ -113,6 +117,10 @@ export class SimulatedNode {
 
   get isPaused(): boolean {
     return this.#current?.host.clock.paused === true
+  }
+
+  get isBlocked(): boolean {
+    return this.#current?.host.clock.isBlocked === true
   }
 
   /** Undefined while the storage is not open, and once a stop has begun. */
@@ -372,11 +380,27 @@ export class SimulatedNode {
       },
     })
     state.core = core
+    if (this.release === 'present') this.#blockInLongScripts(core, clock)
     network.listen(state.host, 'client', takeClient)
     network.listen(state.host, 'peer', takePeer)
     for (const [name, { take }] of Object.entries(adapters)) network.listen(state.host, name, take)
     state.adapters = Object.values(adapters)
     core.start()
+  }
+
+  /** The work that an entry has done decides, so a resent frame takes no time. */
+  #blockInLongScripts({ replica }: NodeCore, clock: NodeClock): void {
+    const apply = replica.apply.bind(replica)
+    const units = () => replica.machine.redis.scriptCosts().reduce((sum, { units }) => sum + units, 0)
+    replica.apply = (entry) => {
+      if (this.drawStallMs === undefined) return apply(entry)
+      const before = units()
+      apply(entry)
+      if (units() - before < LONG_UNITS) return
+      const ms = this.drawStallMs()
+      this.#world.trace.note('block', this.id, Math.round(ms))
+      clock.block(ms)
+    }
   }
 
   #links({ config, host }: ProcessState, random: () => number): Surroundings['links'] {

@@ -196,6 +196,7 @@ export class SimulatedSocket implements PeerSocket {
   // ---- sending
 
   #post(item: Item): void {
+    if (this.host.clock.isBlocked) return this.host.clock.emit(() => this.#post(item))
     if (this.#broken) return this.#lose(item)
     const { scheduler } = this.#network
     const arrival = Math.max(scheduler.now() + this.#network.delay(), this.#lastArrival)

@@ -55,6 +55,7 @@ export function checkRedis(history: readonly Event[], { concurrency }: Pick<Chec
   ]
   const counts = {
     ...Object.assign({}, ...['xadd', 'lpush', 'multi', 'incr', 'get', 'receive'].map((f) => countOf(operations, f))),
+    longScripts: operations.filter(({ type, invoke }) => type === 'ok' && 'rounds' in fields(invoke.value)).length,
     entries: last?.rows.length ?? 0,
     groupDeliveries: ofGroup.length,
     listDeliveries: ofList.length,

@@ -1,7 +1,7 @@
 /**
  * A stream with a consumer group, a list and two counters, through Redis's protocol. A transaction adds one message to
- * both the stream and the list, and increments a counter of its own. No command is ever sent twice. check/redis/ checks
- * the history.
+ * both the stream and the list, and increments a counter of its own. Some increments are scripts that need a long
+ * attempt, and block all nodes. No command is ever sent twice. check/redis/ checks the history.
  */
 import { fields } from '../../check/operations.ts'
 import { checkRedis, type EntryRow } from '../../check/redis/check.ts'
@@ -19,6 +19,13 @@ const COUNTER = 'counter'
 const TRANSACTIONS = 'transactions'
 const QUEUES = [STREAM, LIST] as const
 const OTHER_OPERATIONS = ['xadd', 'xadd', 'lpush', 'multi', 'multi', 'incr', 'incr', 'get', 'get']
+/** The share of the increments that are long scripts: one in about four seconds. */
+const LONG_SHARE = 0.02
+/** Each round exceeds a short attempt. It ends with a write, so that a reduced attempt can finish the script too. */
+const LONG_INCREMENT = `local count = redis.call('INCR', KEYS[1])
+  for round = 1, tonumber(ARGV[1]) do for i = 1, 6000000 do end redis.call('INCRBY', KEYS[1], 0) end
+  return count`
+const LONG_ROUNDS = [1, 5, 15]
 /** Small segments make ranges and claims read sealed entries. */
 const SEGMENT_BYTES = 32_768
 const RECEIVE_MAX = 10
@@ -30,7 +37,8 @@ const REPLAY: Operation = { f: 'replay', value: null }
 
 export const redis: Workload = {
   name: 'redis',
-  about: "Redis's protocol: a stream with a group, a reliable queue, MULTI and counters (needs the package ioredis)",
+  about:
+    "Redis's protocol: a stream with a group, a reliable queue, MULTI, counters and long scripts (needs the package ioredis)",
   concurrency: 8,
   rate: 120,
   minSuccesses: { xadd: 40, lpush: 20, multi: 40, incr: 40, get: 40, receive: 200, settled: 100 },
@@ -72,6 +80,7 @@ function generator(context: GeneratorContext): OperationGenerator {
       const move = { ...(rng.chance(0.03) && { changesNode: true }) }
       if (rng.chance(0.5)) return { f: 'receive', value: { ...drawReceive(rng), ...move } }
       const f = rng.pick(OTHER_OPERATIONS)
+      if (f === 'incr' && rng.chance(LONG_SHARE)) return { f, value: { rounds: rng.pick(LONG_ROUNDS), ...move } }
       return { f, value: f === 'incr' || f === 'get' ? move : { id: nextId(), ...move } }
     },
     // An indeterminate transaction may take effect at any time, so each of its halves is looked for after the other.
@@ -105,12 +114,12 @@ class RedisClient implements WorkloadClient {
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
-    const { id, changesNode } = fields(value)
+    const { changesNode } = fields(value)
     if (changesNode) this.#connections.node++
     if (f === 'receive') return this.#receiver.receive(value as ReceivePlan)
     if (f === 'replay') return this.#replay()
     if (f === 'drain') return this.#drain()
-    const outcome = await this.#connections.call((node) => send(node, f, id))
+    const outcome = await this.#connections.call((node) => send(node, f, value))
     return outcome.type === 'ok' ? { type: 'ok', value: outcome.result } : outcome
   }
 
@@ -151,7 +160,9 @@ class RedisClient implements WorkloadClient {
   }
 }
 
-async function send(node: Redis, f: string, id: Json = null): Promise<Json> {
+async function send(node: Redis, f: string, value: Json): Promise<Json> {
+  const { id = null, rounds } = fields(value)
+  if (rounds !== undefined) return { count: Number(await node.eval(LONG_INCREMENT, 1, COUNTER, Number(rounds))) }
   if (f === 'incr') return { count: await node.incr(COUNTER) }
   if (f === 'get') return { count: Number(await node.get(COUNTER)) }
   const body = JSON.stringify(padded({ id }))

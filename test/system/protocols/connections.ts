@@ -32,7 +32,7 @@ export class Connection<Client> {
     this.#Client = Client
   }
 
-  async use<T>(call: (client: Client) => Promise<T>): Promise<T> {
+  async use<T>(call: (client: Client) => Promise<T>, timeoutMs = TIMEOUT_MS): Promise<T> {
     if (!this.#open?.socket.writable) {
       const dialed = await this.#process.dial(this.#pickNode(), this.#listener, TIMEOUT_MS)
       if (dialed === undefined) throw new CallFailed(`${this.#listener}: no connection`)
@@ -40,7 +40,7 @@ export class Connection<Client> {
       this.#open = { socket, client: new this.#Client(socket) }
     }
     const { socket, client } = this.#open
-    const cancel = this.#process.clock.setTimer(TIMEOUT_MS, () => socket.destroy())
+    const cancel = this.#process.clock.setTimer(timeoutMs, () => socket.destroy())
     try {
       return await call(client)
     } catch (error) {

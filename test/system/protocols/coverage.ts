@@ -20,6 +20,8 @@ const operations = {
   redisGroupReads: 1_200,
   redisMoves: 2_800,
   redisScripts: 150,
+  longScripts: 20,
+  stallTrials: 50,
   frontPushes: 640,
   expiries: 2_400,
   sharedNames: 600,

@@ -81,4 +81,9 @@ export const mutations: readonly Mutation[] = [
     'context.state.rules.hasExtendedFrames && publishHeader.isExtended(view, at)',
     'false',
   ]),
+  mutate("let machine time run during a follower's stall", 'locks and leases outlast the slowest stall (ADR 67)', [
+    'node/replica/replica.ts',
+    'this.proposer.holdTime(isStalled)',
+    '',
+  ]),
 ]

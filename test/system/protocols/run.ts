@@ -18,6 +18,7 @@ import type { ProtocolCounts } from './coverage.ts'
 import { flowWorker } from './flows.ts'
 import { History } from './history.ts'
 import { kafkaMember, kafkaProducer, kafkaTransactor } from './kafka.ts'
+import { drawStalls, longScripter, stallTrial } from './long-scripts.ts'
 import { nameSharer } from './new-names.ts'
 import { checkClaim, forbidEarlyClaims, linkRunner, offloadingWriter } from './offloading.ts'
 import { simulatePlatform } from './platform.ts'
@@ -57,6 +58,10 @@ const TABLE_SEEDS = 5
 const FLOW_SEEDS = 6
 /** One seed in this many may have Redis scripts. */
 const SCRIPT_SEEDS = 7
+/** One seed in this many may have long scripts during the faults. */
+const LONG_SCRIPT_SEEDS = 8
+/** One seed in this many, beginning with seed 1, ends with a long script on the healed cluster. */
+const STALL_TRIAL_SEEDS = 4
 /** The releases from which the seeds may upgrade, in turn. */
 const UPGRADED_RELEASES = ['0.5.0', '0.3.0', '0.4.0', '0.5.0'] as const
 /** One seed in this many damages segment files, at these mean intervals. */
@@ -93,7 +98,9 @@ export async function runProtocolSeed(
         ...(seed % TABLE_SEEDS === 0 && { tableWriter }),
         ...(seed % FLOW_SEEDS === 0 && { flowWorker }),
         ...(seed % SCRIPT_SEEDS === 0 && { redisScripter }),
+        ...(seed % LONG_SCRIPT_SEEDS === 0 && { longScripter }),
       }
+      if (seed % LONG_SCRIPT_SEEDS === 0) drawStalls(nodes, random.fork(), 700)
       const isUpgrading = nodes.some((node) => node.release !== 'present')
       const bucketRoles = store && isUpgrading ? { offloadingWriter, linkRunner } : {}
       const isRaised = () => nodes.some(({ machineVersion }) => machineVersion > 6)
@@ -111,6 +118,7 @@ export async function runProtocolSeed(
     async check(cluster) {
       if (store) await checkClaim(store, history, cluster)
       await audit(history, cluster)
+      if (seed % STALL_TRIAL_SEEDS === 1 && cluster.shared.isUpgraded()) await stallTrial(history, cluster)
     },
   })
   history.counts.offloadedSegments = store?.segmentKeys.length ?? 0
