@@ -64,6 +64,7 @@ try {
     ['TypeScript: strict, bundler, a browser without Node types', () => typeScript('tsconfig.browser.json')],
     ['TypeScript: module commonjs, as up to 5.9 by default', () => typeScript('tsconfig.commonjs.json')],
     ['the command: npx meshmq --version', command],
+    ['the command: meshmq migrate, without ioredis', () => runInProject('migrate.mjs')],
     ['a browser bundle: no Node in it, no eval, the same exports', browser],
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw', () => succeed(tool('attw'), [tarball, '--no-emoji'], { timeoutMs: 600_000 })],

@@ -151,6 +151,27 @@ it('--verify finds every kind of difference, and ignores keys and fields that ar
   })
 })
 
+it('accepts the TTLs that an outage during the migration has prolonged, and no longer ones', async () => {
+  const [from, to] = clients()
+  const queue = closeAfterTest(await destination().client('n1')).queue('obstacle')
+  await queue.declare()
+  await queue.send('leaves the migration unfinished')
+  await send(from, 'SET key 1 EX 86400', 'HSET hash a 1', 'HEXPIRE hash 86400 FIELDS 1 a')
+  expect(await migrate(from, to, '--replace')).toMatchObject({ code: 1 })
+  await queue.delete()
+  const [name] = await to.keys('meshmq:migration:*')
+  const marker = JSON.parse((await to.get(name!))!)
+  await to.set(name!, JSON.stringify({ ...marker, startedMs: marker.startedMs - 3_600_000 }))
+  for (const [seconds, differences] of [
+    [7200, 3],
+    [3000, 0],
+  ] as const) {
+    await send(to, `EXPIRE key ${86400 + seconds}`, `HEXPIRE hash ${86400 + seconds} FIELDS 1 a`)
+    await send(to, `SET expired-at-source 1 EX ${seconds}`)
+    expect((await migrate(from, to, '--json')).report.verification).toMatchObject({ differences })
+  }
+})
+
 it('reports pending entries whose messages were deleted, and copies the others', async () => {
   const [from, to] = clients()
   await send(from, 'XADD s 1-1 a 1', 'XADD s 1-2 a 2', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >')

@@ -12,7 +12,8 @@ const [NODE_BYTES, ALARM_SHARE] = [40 * MIB, 0.4]
 /** The commands of monitors, replicas and operators, which say nothing about the applications. */
 const OPERATING = new Set(
   `acl bgrewriteaof bgsave cluster commandlog config debug failover lastsave latency memory module monitor psync readonly
-  replconf replicaof role save sentinel shutdown slaveof slowlog sync`.split(/\s+/),
+  replconf replicaof role save sentinel shutdown slaveof slowlog sync
+  client|capa client|kill client|no-evict client|no-touch client|pause client|unpause`.split(/\s+/),
 )
 
 export interface LimitNeed {
@@ -117,10 +118,15 @@ function evictionWarnings({ source, destination }: Migration): string[] {
 }
 
 async function missingCommandsOf({ source, destination }: Migration): Promise<string[]> {
-  const known = new Set((await retrying(() => destination.main.call<Buffer[]>('COMMAND', 'LIST'))).map(String))
-  return Object.entries(source.calls)
-    .flatMap(([name, calls]) => (calls === 0 || known.has(name) || OPERATING.has(name) ? [] : name.toUpperCase()))
-    .sort()
+  const known = (await retrying(() => destination.main.call<Buffer[]>('COMMAND', 'LIST'))).map(String)
+  const missing = new Set<string>()
+  for (const [fullName, calls] of Object.entries(source.calls)) {
+    const [command = '', subcommand] = fullName.split('|')
+    if (calls === 0 || subcommand === 'help' || OPERATING.has(command) || OPERATING.has(fullName)) continue
+    const name = known.some((each) => each.startsWith(`${command}|`)) ? fullName : command
+    if (!known.includes(name)) missing.add(name.replace('|', ' ').toUpperCase())
+  }
+  return [...missing].sort()
 }
 
 function limitNeeds({ info }: Server, selected: Survey, present: Survey): LimitNeed[] {

@@ -10,13 +10,22 @@ export interface Marker {
   readonly cursorScope: string
   /** The source's database and cursor at which the copy continues. Null when all keys are copied. */
   readonly next: { readonly database: number; readonly cursor: string } | null
+  /** When the migration began, by the wall clock. */
+  readonly startedMs: number
   /** The source's counts of calls when the migration began. */
   readonly calls: Readonly<Record<string, number>>
 }
 
 export function newMarker({ source }: Migration): Marker {
   const { endpoint, dataId, cursorScope, calls } = source
-  return { address: endpoint.address, dataId, cursorScope, next: { database: 0, cursor: '0' }, calls }
+  return {
+    address: endpoint.address,
+    dataId,
+    cursorScope,
+    next: { database: 0, cursor: '0' },
+    startedMs: Date.now(),
+    calls,
+  }
 }
 
 /** Each selection has its own marker, so that migrations of different keys do not disturb each other. */

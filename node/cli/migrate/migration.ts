@@ -92,7 +92,9 @@ async function run(migration: Migration, options: MigrationOptions, report: Repo
     for (const server of [source, destination]) await retrying(() => server.refresh())
   }
   const current = { ...migration, pairs: pairsOf(source, destination) }
-  const verification = await withProgress('verifying', report.check?.keys, (onProgress) => verify(current, onProgress))
+  const verification = await withProgress('verifying', report.check?.keys, (onProgress) =>
+    verify(current, marker.startedMs, onProgress),
+  )
   report.verification = verification
   if (verification.differences === 0) {
     if (earlier !== undefined || !options.verify) await deleteMarker(migration)

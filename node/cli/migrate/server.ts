@@ -44,12 +44,12 @@ export class Server {
     return Object.keys(this.info).flatMap((name) => (/^db\d+$/.test(name) ? Number(name.slice(2)) : []))
   }
 
-  /** How often each command was called, by its name in lower case. Subcommands count for their command. */
+  /** How often each command was called, by its name in lower case. Redis 7 also names subcommands, as in `client|id`. */
   get calls(): Record<string, number> {
     const calls: Record<string, number> = {}
     for (const [field, value] of Object.entries(this.info)) {
-      const name = /^cmdstat_([^|]+)/.exec(field)?.[1]
-      if (name !== undefined) calls[name] = (calls[name] ?? 0) + (numbersOf(value).calls ?? 0)
+      const name = /^cmdstat_(.+)/.exec(field)?.[1]
+      if (name !== undefined) calls[name] = numbersOf(value).calls ?? 0
     }
     return calls
   }

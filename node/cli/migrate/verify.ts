@@ -16,7 +16,18 @@ export interface Verification {
   readonly examples: { readonly key: string; readonly difference: string }[]
 }
 
-interface Summary extends Pick<Key, 'type' | 'deadline'> {
+/**
+ * When a key or field expires. meshmq's TTLs do not run while it has no leader, so an outage postpones its deadlines.
+ * `earliest` is the deadline if that has been so for the whole migration.
+ */
+interface Expiry {
+  readonly deadline: number
+  readonly earliest: number
+}
+
+type ExpiryOf = (side: Database, deadline: number) => Expiry
+
+interface Summary extends Expiry, Pick<Key, 'type'> {
   length: number
   /** The sum of the digests of all elements, since two servers scan a set or a hash in different orders. */
   digest: number
@@ -24,10 +35,18 @@ interface Summary extends Pick<Key, 'type' | 'deadline'> {
   hasExpiringFields: boolean
 }
 
-export async function verify({ pairs, match }: Migration, onProgress: (keys: number) => void): Promise<Verification> {
+export async function verify(
+  { pairs, match }: Migration,
+  startedMs: number,
+  onProgress: (keys: number) => void,
+): Promise<Verification> {
+  const expiryOf: ExpiryOf = ({ server }, deadline) => ({
+    deadline,
+    earliest: deadline - (server.isMeshmq ? Math.max(0, Date.now() - startedMs) : 0),
+  })
   const result: Verification = { keys: 0, differences: 0, examples: [] }
   const compareAll = async (pair: Pair, keys: readonly Buffer[]) => {
-    for (const [i, difference] of (await retrying(() => compare(pair, keys))).entries()) {
+    for (const [i, difference] of (await retrying(() => compare(pair, keys, expiryOf))).entries()) {
       if (difference !== undefined && ++result.differences <= EXAMPLES_MAX)
         result.examples.push({ key: shownKey(pair.from, keys[i]!), difference })
     }
@@ -51,12 +70,16 @@ async function missing({ connection }: Database, keys: readonly Buffer[]): Promi
 }
 
 /** Returns the difference of each key, or undefined for a key that is equal. */
-async function compare({ from, to }: Pair, keys: readonly Buffer[]): Promise<(string | undefined)[]> {
+async function compare(
+  { from, to }: Pair,
+  keys: readonly Buffer[],
+  expiryOf: ExpiryOf,
+): Promise<(string | undefined)[]> {
   // If the source has no fields with a TTL, the copy has written none.
   const toReadsTtls = from.mayHaveFieldTtls && to.mayHaveFieldTtls
   const [sources, copies] = (await allOf([
-    summarize(from, keys, from.mayHaveFieldTtls),
-    summarize(to, keys, toReadsTtls),
+    summarize(from, keys, from.mayHaveFieldTtls, expiryOf),
+    summarize(to, keys, toReadsTtls, expiryOf),
   ])) as [Summary[], Summary[]]
   const differences = keys.map((_, i) => differenceOf(sources[i]!, copies[i]!))
   for (const [side, other, summaries, readsTtls] of [
@@ -66,17 +89,28 @@ async function compare({ from, to }: Pair, keys: readonly Buffer[]): Promise<(st
     const indexes = [...keys.keys()].filter((i) => summaries[i]!.hasExpiringFields && differences[i] === undefined)
     const names = indexes.map((i) => keys[i]!)
     await readKeys(side, names, async (key, i) => {
-      if (!(await hasExpiringFieldsOf(side, key, other, readsTtls)))
+      if (!(await hasExpiringFieldsOf(side, key, other, readsTtls, expiryOf)))
         differences[indexes[i]!] = 'its fields with a TTL differ'
     })
   }
   return differences
 }
 
-async function summarize(database: Database, keys: readonly Buffer[], readsFieldTtls: boolean): Promise<Summary[]> {
+async function summarize(
+  database: Database,
+  keys: readonly Buffer[],
+  readsFieldTtls: boolean,
+  expiryOf: ExpiryOf,
+): Promise<Summary[]> {
   const summaries: Summary[] = []
   const visit = (key: Key, index: number) => {
-    const summary = { type: key.type, deadline: key.deadline, length: 0, digest: 0, hasExpiringFields: false }
+    const summary = {
+      type: key.type,
+      ...expiryOf(database, key.deadline),
+      length: 0,
+      digest: 0,
+      hasExpiringFields: false,
+    }
     summaries[index] = summary
     return readPages(database, key, (parts) => {
       for (const part of parts) addPart(summary, part)
@@ -119,7 +153,7 @@ function addPart(summary: Summary, part: Part): void {
 
 function differenceOf(source: Summary, copy: Summary): string | undefined {
   // A missing key has a deadline in the past. So this also accepts a key that has expired on only one side.
-  if (isDue(source.deadline) && isDue(copy.deadline)) return undefined
+  if (isDue(source) && isDue(copy)) return undefined
   if (source.type === 'none' || copy.type === 'none') {
     const present = source.type === 'none' ? copy : source
     // A hash is gone when its last field has expired.
@@ -132,28 +166,34 @@ function differenceOf(source: Summary, copy: Summary): string | undefined {
   if (source.length !== copy.length) return both('length', ({ length }) => length)
   if (source.digest !== copy.digest)
     return source.type === 'stream' ? 'its entries or groups differ' : 'its content differs'
-  return isSameDeadline(source.deadline, copy.deadline) ? undefined : both('TTL', shownTtl)
+  return isSameExpiry(source, copy) ? undefined : both('TTL', shownTtl)
 }
 
 function shownTtl({ deadline }: Summary): string {
   return Number.isFinite(deadline) ? `${Math.round((deadline - performance.now()) / 1000)} s` : 'unset'
 }
 
-function isDue(deadline: number): boolean {
-  return deadline <= performance.now() + TTL_TOLERANCE_MS
+function isDue({ earliest }: Expiry): boolean {
+  return earliest <= performance.now() + TTL_TOLERANCE_MS
 }
 
-function isSameDeadline(a: number, b: number): boolean {
-  return a === b || Math.abs(a - b) <= TTL_TOLERANCE_MS
+function isSameExpiry(a: Expiry, b: Expiry): boolean {
+  return a.earliest <= b.deadline + TTL_TOLERANCE_MS && b.earliest <= a.deadline + TTL_TOLERANCE_MS
 }
 
 /** Whether `other` has each field of the hash that has a TTL, with the same value and TTL. */
-async function hasExpiringFieldsOf(side: Database, key: Key, other: Database, readsTtls: boolean): Promise<boolean> {
+async function hasExpiringFieldsOf(
+  side: Database,
+  key: Key,
+  other: Database,
+  readsTtls: boolean,
+  expiryOf: ExpiryOf,
+): Promise<boolean> {
   let isEqual = true
   await readPages(side, key, async ([part]) => {
-    if (part?.kind !== 'rows' || isDue(key.deadline)) return
+    if (part?.kind !== 'rows' || isDue(expiryOf(side, key.deadline))) return
     const wanted = (part.deadlines ?? []).flatMap((deadline, i) =>
-      Number.isFinite(deadline) && !isDue(deadline)
+      Number.isFinite(deadline) && !isDue(expiryOf(side, deadline))
         ? { deadline, field: part.rows[i]![0]!, value: part.rows[i]![1]! }
         : [],
     )
@@ -164,7 +204,8 @@ async function hasExpiringFieldsOf(side: Database, key: Key, other: Database, re
       ? await other.connection.call<number[]>('HPTTL', key.name, 'FIELDS', fields.length, ...fields)
       : []
     isEqual &&= wanted.every(
-      ({ deadline, value }, i) => values[i]?.equals(value) && isSameDeadline(deadline, deadlineOf(ttls[i] ?? -1)),
+      ({ deadline, value }, i) =>
+        values[i]?.equals(value) && isSameExpiry(expiryOf(side, deadline), expiryOf(other, deadlineOf(ttls[i] ?? -1))),
     )
   })
   return isEqual
@@ -184,7 +225,7 @@ export async function writesSince(
       .catch((error) => (error instanceof Refusal ? [] : Promise.reject(error)))
     // These commands have no flag, since their script or subcommand decides whether they write.
     if (/^(eval|evalsha|fcall|xgroup)$/.test(name) || description?.[2].some((flag) => String(flag) === 'write'))
-      writes[name] = calls - (before[name] ?? 0)
+      writes[name.replace('|', ' ')] = calls - (before[name] ?? 0)
   }
   return writes
 }

@@ -1,4 +1,8 @@
 /** `meshmq migrate` between a real Redis and meshmq. */
+import { execFile } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { promisify } from 'node:util'
 import { FlowProducer, Queue, Worker } from 'bullmq'
 import type { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
@@ -12,13 +16,18 @@ import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/place.ts'
 import { runs } from '../../support/property.ts'
-import { startRedis } from './server.ts'
+import { RELEASES, type Release, startRedis } from './server.ts'
 
 const authority = new TestAuthority()
+/** `node scripts/install-programs.js` installs them, with `celery` and `job-frameworks`. */
+const FRAMEWORKS = [
+  [path.resolve(import.meta.dirname, '../../../node_modules/.cache/celery-5.7.0/bin/python'), 'celery-move.py'],
+  ['ruby', 'sidekiq-move.rb'],
+] as const
 
-async function realRedis(...flags: string[]): Promise<Redis> {
+async function realRedis(flags: string[] = [], release?: Release): Promise<Redis> {
   const [port] = await freePorts(1)
-  closeAfterTest({ close: await startRedis(port!, flags) })
+  closeAfterTest({ close: await startRedis(port!, flags, release) })
   return clientAt(port!)
 }
 
@@ -34,20 +43,30 @@ const changesOf = async (redis: Redis) => /rdb_changes_since_last_save:\d+/.exec
 async function copierAt(keys: number, from: Redis, to: Redis, ...flags: string[]): Promise<CliProcess> {
   const copier = new CliProcess(['migrate', urlOf(from), urlOf(to), ...flags])
   closeAfterTest({ close: async () => void copier.child.kill('SIGKILL') })
-  await eventually(async () => (await to.dbsize()) >= keys, { withinMs: HANG_MS })
+  await eventually(async () => (await to.dbsize()) >= keys, { withinMs: HANG_MS, pollMs: 50 })
   return copier
+}
+
+/** Runs the programs for Celery and Sidekiq, which add their jobs before the move, and run them after it. */
+async function runFrameworks(step: 'before' | 'after', redis: Redis, signal: AbortSignal): Promise<void> {
+  const env = { ...process.env, REDIS: urlOf(redis), PYTHONDONTWRITEBYTECODE: '1' }
+  for (const [interpreter, name] of FRAMEWORKS) {
+    const args = [path.join(import.meta.dirname, 'programs', name), step]
+    const { stdout } = await promisify(execFile)(interpreter, args, { env, signal, killSignal: 'SIGINT' })
+    expect(stdout).toMatch(/passed\n$/)
+  }
 }
 
 async function addPadding(redis: Redis, count: number): Promise<void> {
   await send(redis, ...numbered(count).map((id) => `HSET padding:${id} a ${id}`))
 }
 
-it('random keys of all types survive the round trip', async () => {
-  const redis = await realRedis()
-  await checkRoundTrips(redis, await meshmq(), runs(60), await hasFieldTtls(redis))
+it.for(RELEASES)('random keys of all types survive the round trip from %s', async (release) => {
+  const redis = await realRedis([], release)
+  await checkRoundTrips(redis, await meshmq(), runs(30), await hasFieldTtls(redis))
 })
 
-it('every job runs once after the copier was killed twice, and the leader once', { timeout: HANG_MS }, async () => {
+it('every job runs once after the copier was killed twice, and the leader once', { timeout: HANG_MS }, async (test) => {
   const [old, ports] = [await realRedis(), await freePorts(3)]
   const cluster = await startCluster(
     ports.map((port) => ({ redis: { listen: `127.0.0.1:${port}` } })),
@@ -65,9 +84,7 @@ it('every job runs once after the copier was killed twice, and the leader once',
   const children = numbered(2, 'child').map((name) => ({ name, queueName: 'jobs' }))
   await flows.add({ name: 'parent', queueName: 'jobs', children })
   await Promise.all([queue.close(), flows.close()])
-  await old.lpush('celery', ...numbered(3000).map((id) => `{"properties":{"delivery_tag":"${id}"}}`))
-  await old.lpush('queue:default', ...numbered(3000).map((id) => `{"jid":"${id}"}`))
-  await send(old, 'ZADD retry 1800000000.123456 {"jid":"r"}', 'ZADD schedule 1900000000.5 {"jid":"s"}')
+  await runFrameworks('before', old, test.signal)
   await send(old, ...numbered(500).map((id) => `XADD orders * id ${id}`), 'XGROUP CREATE orders billing 0')
   await send(old, 'XREADGROUP GROUP billing worker COUNT 200 STREAMS orders >')
   await addPadding(old, 20_000)
@@ -82,9 +99,10 @@ it('every job runs once after the copier was killed twice, and the leader once',
   await leader.kill()
   leader.start()
   const { code, stdout, stderr } = await copier.ended()
-  expect([code, stderr]).toEqual([0, expect.stringContaining('trying again')])
-  expect(JSON.parse(stdout).copy).toMatchObject({ resumed: true })
-  expect(JSON.parse(stdout).copy.keys).toBeLessThan(17_000)
+  expect([code, stderr], stdout).toEqual([0, expect.stringContaining('trying again')])
+  const { check, copy } = JSON.parse(stdout)
+  expect([check.frameworks, copy.resumed]).toEqual([['BullMQ or Bull', 'Celery', 'Sidekiq'], true])
+  expect(copy.keys).toBeLessThan(17_000)
   expect(await changesOf(old)).toBe(changes)
   expect(await dump(mesh, false)).toEqual(await dump(old, false))
 
@@ -95,6 +113,15 @@ it('every job runs once after the copier was killed twice, and the leader once',
   const expected = [...numbered(300, 'job'), ...numbered(20, 'delayed'), ...numbered(2, 'child'), 'parent', 'scheduled']
   await eventually(async () => (await moved.getCompletedCount()) === expected.length)
   expect(ran.sort()).toEqual(expected.sort())
+  await runFrameworks('after', mesh, test.signal)
+  for (const [from, ids] of [
+    ['0', numbered(200)],
+    ['>', numbered(500).slice(200)],
+  ] as const) {
+    const reply = await mesh.xreadgroup('GROUP', 'billing', 'worker', 'STREAMS', 'orders', from)
+    const [[, entries]] = reply as [[string, [string, string[]][]]]
+    expect(entries.map(([, fields]) => fields[1])).toEqual(ids)
+  }
 })
 
 it('the way back keeps a queue of 150,000 elements, in both places', async () => {
@@ -107,26 +134,35 @@ it('the way back keeps a queue of 150,000 elements, in both places', async () =>
   expect([await mesh.llen('queue:a'), await mesh.lindex('queue:a', 0)]).toEqual([150_000, jobs[0]])
 })
 
-it('names the writes of a source that changes during the copy, and copies again with --replace', async () => {
-  const [old, mesh] = [await realRedis(), await meshmq()]
-  await addPadding(old, 8_000)
-  const copier = await copierAt(100, old, mesh)
-  const [copied] = await mesh.keys('padding:*')
-  await old.hincrby(copied!, 'a', 1)
-  const { code, stdout, stderr } = await copier.ended()
-  expect([code, stdout]).toEqual([1, expect.stringContaining(`"${copied}": its content differs`)])
-  expect(stderr).toMatch(/1 keys differ, and the source has served writes meanwhile \(1 HINCRBY\).*--replace/)
-  expect(await mesh.keys('meshmq:*')).toHaveLength(1)
-  expect(await migrate(old, mesh, '--replace')).toMatchObject({ code: 0 })
-  expect(await mesh.keys('meshmq:*')).toEqual([])
-})
+it.for(['Redis', 'meshmq'])(
+  'names the writes to %s during the copy, and copies again with --replace',
+  async (source) => {
+    const sides = [await realRedis(), await meshmq()]
+    const [from, to] = (source === 'Redis' ? sides : sides.reverse()) as [Redis, Redis]
+    await addPadding(from, 4_000)
+    const copier = await copierAt(100, from, to)
+    copier.child.kill('SIGSTOP')
+    const [copied] = await to.keys('padding:*')
+    await from.hincrby(copied!, 'a', 1)
+    copier.child.kill('SIGCONT')
+    const { code, stdout, stderr } = await copier.ended()
+    expect([code, stdout]).toEqual([1, expect.stringContaining(`"${copied}": its content differs`)])
+    expect(stderr).toMatch(/1 keys differ, and the source has served writes meanwhile \(1 HINCRBY\).*--replace/)
+    expect(await to.keys('meshmq:*')).toHaveLength(1)
+    expect(await migrate(from, to, '--replace')).toMatchObject({ code: 0 })
+    expect(await to.keys('meshmq:*')).toEqual([])
+  },
+)
 
-it('a dry run reports missing commands, eviction, and what cannot be copied', async () => {
-  const old = await realRedis('--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru', '--databases', '32')
+it.for(RELEASES)('a dry run at %s reports missing commands, eviction, and what cannot be copied', async (release) => {
+  const old = await realRedis(['--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru', '--databases', '32'], release)
   const mesh = await meshmq()
   await send(old, 'PFADD visitors a', 'GEOADD places 1 1 a', 'SLOWLOG GET', 'SET a 1')
+  await send(old, 'CLIENT ID', 'CLIENT TRACKING OFF', 'CLIENT KILL ID 999999', 'OBJECT ENCODING a', 'SCRIPT FLUSH')
+  // Redis 6 does not count subcommands.
+  const subcommands = (await old.info('commandstats')).includes('|') ? ['CLIENT TRACKING'] : []
   const { code, report } = await migrate(old, mesh, '--dry-run', '--json')
-  expect([code, report.check.missingCommands]).toEqual([0, ['GEOADD', 'PFADD']])
+  expect([code, report.check.missingCommands]).toEqual([0, [...subcommands, 'GEOADD', 'OBJECT', 'PFADD']])
   expect(report.check.warnings).toContainEqual(expect.stringContaining('eviction (allkeys-lru'))
   await send(old, 'SETRANGE huge 20000000 x')
   expect((await migrate(old, mesh)).stderr).toContain('"huge" has a value of more than')
@@ -136,7 +172,7 @@ it('a dry run reports missing commands, eviction, and what cannot be copied', as
 })
 
 it('stops at a full destination, and resumes when it has room', async () => {
-  const [mesh, old] = [await meshmq(), await realRedis('--maxmemory', '4mb')]
+  const [mesh, old] = [await meshmq(), await realRedis(['--maxmemory', '4mb'])]
   await send(mesh, ...numbered(300).map((id) => `SET ${id} ${'x'.repeat(20_000)}`))
   const { code, stderr } = await migrate(mesh, old)
   expect([code, stderr]).toEqual([1, expect.stringMatching(/LimitExceeded: the destination .* has refused SET.*: OOM/)])
@@ -147,7 +183,7 @@ it('stops at a full destination, and resumes when it has room', async () => {
 it('works with TLS and a user who may only read, and explains failed logins', async () => {
   const [{ cert, key, ca }, [port, unused]] = [await authority.sign(), await freePorts(2)]
   const tls = ['--tls-port', `${port}`, '--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca]
-  const old = await realRedis(...tls)
+  const old = await realRedis(tls)
   await send(old, 'SET a 1', 'XADD s 1-1 a 1', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >')
   await send(old, 'ACL SETUSER copier on >p@ss/secret ~* +@read +info +select', 'ACL SETUSER blind on >secret ~* +info')
   await send(old, 'CONFIG SET requirepass another-secret')
@@ -171,4 +207,48 @@ it('works with TLS and a user who may only read, and explains failed logins', as
   const { code, stdout } = await run(`rediss://copier:p%40ss%2Fsecret@127.0.0.1:${port}`, files)
   expect([code, stdout]).toEqual([0, expect.stringContaining('verified 2 keys')])
   expect(stdout).not.toContain('secret')
+})
+
+it.for(RELEASES)('needs only the documented permissions at %s and at meshmq, which uses TLS', async (release) => {
+  const [old, token] = [await realRedis([], release), 'secret-token-0123456789']
+  const mesh = closeAfterTest(
+    await LoopbackMesh.start({ ...REDIS_PORT, tls: await authority.sign(), tokens: [token] }, 1),
+  )
+  const tls = { ca: readFileSync(authority.ca) }
+  const { admin } = await mesh.clientOf([mesh.url('n1').replace('ws:', 'wss:')], { token, tls })
+  const keys = ['shop:*', 'meshmq:migration:*']
+  await admin.setUser('writer', { password: 'secret-of-writer', rights: { read: keys, write: keys, configure: keys } })
+  await admin.setUser('reader', { password: 'secret-of-reader', rights: { read: ['shop:*'] } })
+  await send(old, 'ACL SETUSER reader on >secret ~* +@read +info +select')
+  await send(old, 'ACL SETUSER writer on >secret ~* +@read +@write +info +select')
+  await send(
+    old,
+    'SET shop:q:id 1',
+    'RPUSH shop:q:wait 1',
+    'LPUSH shop:list a b',
+    'EXPIRE shop:list 7200',
+    'RPUSH shop:queue a',
+  )
+  await send(
+    old,
+    'HSET shop:hash a 1',
+    'SADD shop:set a',
+    'ZADD shop:zset 1 a',
+    'XADD shop:s 1-1 a 1',
+    'XADD shop:s 2-1 a 1',
+  )
+  await send(old, 'XDEL shop:s 2-1', 'XGROUP CREATE shop:s g 0', 'XREADGROUP GROUP g c STREAMS shop:s >')
+  const original = await dump(old, false)
+  const atOld = (user: string) => urlOf(old).replace('//', `//${user}:secret@`)
+  const atMesh = (user: string) => `rediss://${user}:secret-of-${user}@127.0.0.1:${mesh.node('n1').adapterPorts.redis}`
+  for (const [from, to, ...flags] of [
+    [atOld('reader'), atMesh('writer')],
+    [atOld('reader'), atMesh('writer'), '--replace', '--match', 'shop:*'],
+    [atOld('reader'), atMesh('writer'), '--replace'],
+    [atMesh('reader'), atOld('writer'), '--replace'],
+  ] as const) {
+    const { stdout, stderr } = await migrate(from, to, '--tls-ca', authority.ca, ...flags)
+    expect([stderr, stdout], flags.join(' ')).toEqual(['', expect.stringContaining('verified 8 keys')])
+  }
+  expect(await dump(old, false)).toEqual(original)
 })

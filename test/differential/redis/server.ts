@@ -5,18 +5,23 @@ import path from 'node:path'
 import { ServerProcess } from '../../../bench/brokers/server-process.ts'
 import { RespSocket } from './resp.ts'
 
-/** Where scripts/install-programs.js puts Redis, unless MESHMQ_REDIS_SERVER names another release, or Valkey. */
-const PROGRAM =
-  process.env.MESHMQ_REDIS_SERVER ??
-  path.resolve(import.meta.dirname, '../../../node_modules/.cache/redis-8.8.0/bin/redis-server')
+/** The folders into which scripts/install-programs.js puts the servers. */
+export const RELEASES = ['redis-8.8.0', 'redis-6.2.6', 'valkey-9.1.0'] as const
+export type Release = (typeof RELEASES)[number]
 
 /** Resolves with the function that stops it. `flags` are further settings. */
-export async function startRedis(port: number, flags: readonly string[] = []): Promise<() => Promise<void>> {
-  if (!existsSync(PROGRAM)) throw new Error('Redis is missing: run `node scripts/install-programs.js redis`')
+export async function startRedis(
+  port: number,
+  flags: readonly string[] = [],
+  release: Release = RELEASES[0],
+): Promise<() => Promise<void>> {
+  const bin = path.resolve(import.meta.dirname, '../../../node_modules/.cache', release, 'bin')
+  const program = path.join(bin, `${release.split('-')[0]}-server`)
+  if (!existsSync(program)) throw new Error(`${release} is missing: run \`node scripts/install-programs.js redis\``)
   const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-redis-'))
   // `hz` is the precision of the timeouts of blocked commands.
   const settings = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', folder, '--save', '', '--hz', '500']
-  const server = new ServerProcess('Redis', [PROGRAM, ...settings, ...flags], path.join(folder, 'out'))
+  const server = new ServerProcess('Redis', [program, ...settings, ...flags], path.join(folder, 'out'))
   await server.ready(async () => (await RespSocket.open(port)).close())
   return async () => {
     await server.stop()
