@@ -139,7 +139,7 @@ export function stagesOf(isFull) {
       },
       differential('kafka', 'kafka'),
       differential('sqs', 'moto'),
-      differential('redis', 'redis'),
+      differential('redis', 'redis', 'celery', 'job-frameworks'),
     ),
     ...part('part-processes', {
       name: 'processes',
@@ -192,8 +192,9 @@ function shards(tier, count, lane) {
   })
 }
 
-function differential(protocol, program) {
-  const command = `node scripts/install-programs.js ${program} && npm run test:differential:${protocol}`
+function differential(protocol, ...programs) {
+  const installs = programs.map((program) => `node scripts/install-programs.js ${program}`)
+  const command = [...installs, `npm run test:differential:${protocol}`].join(' && ')
   return { name: `differential-${protocol}`, command, hasTests: true }
 }
 

@@ -11,7 +11,7 @@
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
  * | `job-frameworks` | `npm run test:job-frameworks`        | RQ 3.1 and huey 3.6 by pip, and Debian's Sidekiq        |
- * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
+ * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 and 6.2, and Valkey 9.1, from conda-forge     |
  * | `kubernetes` | `npm run test:programs`                  | Helm, etcd and Kubernetes's API server, likewise        |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
  * | `windows`  | `node scripts/check-wine.js`               | Wine by apt-get, and Node 20 for Windows by micromamba  |
@@ -64,8 +64,8 @@ const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/mo
 const CELERY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/celery-5.7.0')
 /** test/frameworks/job-frameworks.test.ts does the same with this one. */
 const JOB_FRAMEWORKS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rq-3.1.0-huey-3.6.0')
-/** test/differential/redis/server.ts runs the server in this folder. */
-const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
+/** test/differential/redis/server.ts runs the servers in the folders of these names. */
+const REDIS_RELEASES = ['redis-8.8.0', 'redis-6.2.6', 'valkey-9.1.0']
 /** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
 const SEAWEEDFS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/seaweedfs-4.18')
 /** test/programs/helm.test.ts and scripts/generate-manifest.js run the programs in this folder. */
@@ -125,8 +125,12 @@ function installSeaweedfs() {
 }
 
 function installRedis() {
-  const isInstalled = () => existsSync(path.join(REDIS_FOLDER, 'bin/redis-server'))
-  installFromCondaForge('redis-server=8.8.0', REDIS_FOLDER, isInstalled, 'Install micromamba.')
+  for (const release of REDIS_RELEASES) {
+    const [name, version] = release.split('-')
+    const folder = path.resolve(import.meta.dirname, '../node_modules/.cache', release)
+    const isInstalled = () => existsSync(path.join(folder, `bin/${name}-server`))
+    installFromCondaForge(`${name}-server=${version}`, folder, isInstalled, 'Install micromamba.')
+  }
 }
 
 function installKubernetes() {

@@ -6,7 +6,7 @@ import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
 import type { Command, Commands, Connection } from '../command.ts'
-import { subcommands } from './subcommands.ts'
+import { listedNames, subcommands } from './subcommands.ts'
 
 /** The release of Redis whose commands and replies the adapter follows. */
 export const REDIS_VERSION = '7.4.0'
@@ -130,7 +130,7 @@ function describeAll({ services: { commands } }: Connection, names: readonly str
 
 const command = subcommands<Connection, Reply>({
   COUNT: [2, ({ services }) => services.commands.size],
-  LIST: [2, ({ services }) => Array.from(services.commands.keys(), (name) => name.toLowerCase())],
+  LIST: [2, ({ services }) => [...services.commands].flatMap(listedNames)],
   INFO: [-2, (connection, args) => describeAll(connection, args.slice(2).map(word))],
 })
 
