@@ -48,7 +48,8 @@ function set(connection: Connection, args: Args): Reply {
     if (value === undefined) throw refusal(`meshmq has no setting ${quoted(args[i])}; CONFIG GET * lists its settings`)
     // A program that asks for fewer kinds of events gets all that it needs.
     const holds = name === EVENTS ? !new RegExp(`[^${value}]`).test(wanted) : wanted.toLowerCase() === value
-    if (!holds) throw refusal(`CONFIG SET cannot change '${name}', which is '${value}'`)
+    const hint = name === EVENTS ? "; ask only for those, as 'Ex' does" : ''
+    if (!holds) throw refusal(`CONFIG SET cannot change '${name}', which is '${value}'${hint}`)
   }
   return OK
 }

@@ -25,11 +25,16 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     meshmq_node: host.config.id,
     meshmq_cluster: host.cluster.id,
     os: `${type()} ${machine()}`,
+    process_id: process.pid,
     tcp_port: details.socket.localPort ?? 0,
     uptime_in_seconds: Math.floor((Date.now() - startedMs) / 1000),
     uptime_in_days: Math.floor((Date.now() - startedMs) / 86_400_000),
   }),
-  Clients: ({ services }) => ({ connected_clients: services.connections.size, blocked_clients: services.waiters.size }),
+  Clients: ({ services }) => ({
+    connected_clients: services.connections.size,
+    maxclients: services.host.config.connectionsMax,
+    blocked_clients: services.waiters.size,
+  }),
   Memory({ services }) {
     const { usedBytes, peakBytes, limitBytes } = services.host.redis.memory
     const { rss, heapUsed, external } = process.memoryUsage()

@@ -84,8 +84,10 @@ export class Conversions {
     const { services, database } = this.#connection
     const { redis } = services.host
     await (redis.formOf(name) === 'object' ? this.#convertObject(name) : this.#provideValue(name))
-    // Also supply the contents of the transaction's other keys now, to avoid one retry for each key.
-    for (const { args } of this.#stops.size === 1 && stops === 1 ? (transaction.commands ?? []) : []) {
+    // Also supply the contents of the transaction's other keys now, to avoid one retry for each key. At first that is
+    // only what can be carried. A transaction that keeps stopping evidently reads its keys, and gets all of them.
+    const needsAll = this.#stops.size === CARRYING_STOPS_MAX + 1
+    for (const { args } of stops === 1 && (this.#stops.size === 1 || needsAll) ? (transaction.commands ?? []) : []) {
       const command = findCommand(args[0]!, services.host.publicFacts.version)!
       for (const key of keysOf(command, args)) {
         const other = validNameOf(bytesOfLatin1(key), database)
@@ -94,7 +96,8 @@ export class Conversions {
         const isQueue = form === 'object' && this.#reads.describe(other).kind === 'list'
         if (isQueue && command.family === 'list' && command.writes && hasOneListOrStream(command))
           await this.#convertObject(other)
-        else if (form === 'logged' && this.#carriedBytes < CARRIED_BYTES_MAX / 2) await this.#provideValue(other)
+        else if (form === 'logged' && (needsAll || this.#carriedBytes < CARRIED_BYTES_MAX / 2))
+          await this.#provideValue(other)
       }
     }
   }
