@@ -33,10 +33,12 @@ export function summaryOf(result: RunResult, folder: string): string {
   const shown = reasons.slice(0, REASONS_SHOWN)
   if (reasons.length > REASONS_SHOWN) shown.push(`and ${reasons.length - REASONS_SHOWN} more`)
   const stats = statsOf(result.history, operationsOf(result.history), endOfFaults(result))
+  // The other rows count the events of consumers, whose names mean something only to the checkers.
+  const calls = stats.filter(({ ok, fail, info }) => ok + fail + info > 0)
   return [
     section(HEADLINES[`${valid}`], shown),
     bite.length > 0 && section('Faults that were injected:', bite.map(faultLine)),
-    stats.length > 0 && section('What the clients did:', stats.map(operationLine)),
+    calls.length > 0 && section('What the clients did:', calls.map(operationLine)),
     recoveryText(result),
     `Report, with charts and all counts: ${path.join(folder, 'report.html')}\nRepeat this run: ${commandOf(result.settings)}`,
   ]
@@ -61,8 +63,8 @@ function effectsText(done: Totals): string {
     .join(', ')
 }
 
-function operationLine({ f, ok, fail, info, told }: OperationStats): string {
-  const outcomes = [`${count(ok + told)} succeeded`]
+function operationLine({ f, ok, fail, info }: OperationStats): string {
+  const outcomes = [`${count(ok)} succeeded`]
   if (fail > 0) outcomes.push(`${count(fail)} failed without effect`)
   if (info > 0) outcomes.push(`${count(info)} timed out or lost the connection, and may have taken effect`)
   return `${f}: ${outcomes.join('; ')}`

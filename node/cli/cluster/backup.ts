@@ -196,5 +196,6 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   if (json) return printJson(report)
   const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
   await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)
-  await printLine(`Start the member with: meshmq start --id ${id} --data ${data} --listen … --cluster …`)
+  const dataArgument = /\s/.test(data) ? `"${data}"` : data
+  await printLine(`Start the member with: meshmq start --id ${id} --data ${dataArgument} --listen … --cluster …`)
 }
