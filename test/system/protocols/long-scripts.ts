@@ -44,12 +44,16 @@ export const longScripter: Role = ({ name, redis, history, random }) => {
  * On the healed cluster, a long script causes no election, and the clients of all nodes keep their locks and leases. A
  * leader that is killed during the next one is replaced when the stall ends.
  */
-export async function stallTrial(history: History, cluster: CheckContext): Promise<void> {
+export async function stallTrial(history: History, cluster: CheckContext, isLeaderFastest: boolean): Promise<void> {
   const { nodes, random, run, trace } = cluster
   // A node with a damaged log may exit at any time.
   if (nodes.some(({ disk }) => disk.isCorrupt)) return
   trace.note('trial', '', 'stall')
-  drawStalls(nodes, random.fork(), random.pick([2_500, 5_000]))
+  const msMin = random.pick([2_500, 5_000])
+  drawStalls(nodes, random.fork(), msMin)
+  if (isLeaderFastest) {
+    for (const node of nodes) node.drawStallMs = () => msMin * (node.claimsToLead ? 1 : SLOWNESS_MAX)
+  }
   const before = roles(nodes)
   const holders = nodes.map(({ id }) => startClient(cluster, history, `holder-${id}`, id, holdsLeases))
   await run(BEGUN_WITHIN_MS, () => holders.every(({ hasBegun }) => hasBegun))

@@ -118,7 +118,9 @@ export async function runProtocolSeed(
     async check(cluster) {
       if (store) await checkClaim(store, history, cluster)
       await audit(history, cluster)
-      if (seed % STALL_TRIAL_SEEDS === 1 && cluster.shared.isUpgraded()) await stallTrial(history, cluster)
+      if (seed % STALL_TRIAL_SEEDS !== 1 || !cluster.shared.isUpgraded()) return
+      // In every other trial the leader is the fastest node, which is the hardest case for locks.
+      await stallTrial(history, cluster, seed % (2 * STALL_TRIAL_SEEDS) === 1)
     },
   })
   history.counts.offloadedSegments = store?.segmentKeys.length ?? 0
