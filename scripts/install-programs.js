@@ -10,7 +10,7 @@
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 and MirrorMaker from Maven Central, by mvn    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
- * | `job-frameworks` | `npm run test:job-frameworks`        | RQ 3.1 and huey 3.6 by pip, and Debian's Sidekiq        |
+ * | `job-frameworks` | `npm run test:job-frameworks`        | RQ, huey by pip; Debian's Sidekiq, Laravel; Asynq by go |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 and 6.2, and Valkey 9.1, from conda-forge     |
  * | `kubernetes` | `npm run test:programs`                  | Helm, etcd and Kubernetes's API server, likewise        |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
@@ -64,6 +64,8 @@ const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/mo
 const CELERY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/celery-5.7.0')
 /** test/frameworks/job-frameworks.test.ts does the same with this one. */
 const JOB_FRAMEWORKS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rq-3.1.0-huey-3.6.0')
+/** It also runs this program, which is built from the Go module in its folder `job-programs`. */
+const ASYNQ_PROGRAM = path.resolve(import.meta.dirname, '../node_modules/.cache/asynq-jobs')
 /** test/differential/redis/server.ts runs the servers in the folders of these names. */
 const REDIS_RELEASES = ['redis-8.8.0', 'redis-6.2.6', 'valkey-9.1.0']
 /** bench/offload/object-store.ts runs the S3-compatible store in this folder. */
@@ -109,9 +111,23 @@ function installDebianPackages() {
 
 function installJobFrameworks() {
   installFromPyPi(JOB_FRAMEWORKS_FOLDER, ['rq==3.1.0', 'huey==3.6.0', 'redis==8.2.1'])
-  if (hasProgram('sidekiq')) return
-  aptGet('update')
-  aptGet('install', '--yes', '--no-install-recommends', 'ruby-sidekiq')
+  const laravel = "require 'Illuminate/autoload.php'; new Redis();"
+  if (!hasProgram('sidekiq') || spawnSync('php', ['-r', laravel], { stdio: 'ignore' }).status !== 0) {
+    aptGet('update')
+    aptGet('install', '--yes', '--no-install-recommends', 'ruby-sidekiq', 'php-laravel-framework', 'php-redis')
+  }
+  buildAsynq()
+}
+
+/** Go's cache makes this fast if nothing has changed. The module's `go.sum` fixes the versions. */
+function buildAsynq() {
+  const cwd = path.resolve(import.meta.dirname, '../test/frameworks/job-programs/asynq')
+  const { status, error } = spawnSync('go', ['build', '-o', ASYNQ_PROGRAM, '.'], {
+    cwd,
+    stdio: ['ignore', 'inherit', 'inherit'],
+  })
+  if (status === 0) return
+  exit(`go has not built the program for Asynq: ${error?.message ?? `exit code ${status}`}. Install Go 1.24 or later.`)
 }
 
 function installRabbitmq() {

@@ -15,9 +15,12 @@ import { runProgram } from './run-program.ts'
 const interpreters: Record<string, string> = {
   '.py': path.resolve(import.meta.dirname, '../../node_modules/.cache/rq-3.1.0-huey-3.6.0/bin/python'),
   '.rb': 'ruby',
+  '.php': 'php',
 }
 const folder = path.join(import.meta.dirname, 'job-programs')
 const programs = readdirSync(folder).filter((name) => path.extname(name) in interpreters)
+/** The same script builds it from `job-programs/asynq`. Its argument is the name of a queue. */
+const asynq = path.resolve(import.meta.dirname, '../../node_modules/.cache/asynq-jobs')
 const shared = useCluster(3)
 
 async function startLimited(): Promise<LoopbackMesh> {
@@ -25,6 +28,10 @@ async function startLimited(): Promise<LoopbackMesh> {
   await (await mesh.client('n1')).admin.setQueues('#', { maxLength: 5, overflow: 'reject' })
   return mesh
 }
+
+it('asynq', async ({ expect, signal }) => {
+  expect(await runProgram(asynq, 'mail', shared().node('n2'), signal)).toBe('passed\n')
+})
 
 it.for(programs)('%s', async (name, { expect, signal }) => {
   const mesh = name.includes('at-a-limit') ? await startLimited() : shared()
