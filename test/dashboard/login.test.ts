@@ -84,7 +84,7 @@ it('A user logs in with a password, and sees what the user may see', async () =>
   await worker.getByRole('link', { name: 'jobs' }).waitFor()
   expect(await worker.getByRole('main').getByRole('cell').getByRole('link').allInnerTexts()).toEqual(['jobs'])
   const pages = await worker.getByRole('navigation').getByRole('link').allInnerTexts()
-  expect(pages).toEqual(['Queues', 'Dead letters', 'Streams', 'Groups', 'Schedules', 'Exchanges'])
+  expect(pages).toEqual(['Queues', 'Dead letters', 'Streams', 'Groups', 'Schedules', 'Exchanges', 'Redis'])
   await worker.getByRole('link', { name: 'jobs' }).click()
   await sees(worker.getByRole('figure', { name: 'Messages', exact: true }), /\d\d:\d\d/)
   await go(worker, 'Dead 1')
