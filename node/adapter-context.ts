@@ -6,10 +6,12 @@ import { connectWith } from '../client/index.ts'
 import { MeshError } from '../wire/errors.ts'
 import type { NodeContext } from './adapters/shared/host.ts'
 import type { SessionView } from './adapters/shared/session-view.ts'
-import { systemClock } from './base/clock.ts'
+import { pause, systemClock } from './base/clock.ts'
 import type { NodeCore } from './core/core.ts'
 import { inProcessSockets } from './listeners/in-process-socket.ts'
 import { publicFactsOf, sessionViewOf } from './session-view.ts'
+
+const LOGIN_RETRY_MS = 100
 
 type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'whyFull'>
 
@@ -59,8 +61,16 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
     isAttached: (session) => gateway.session(session) !== undefined,
     auditOf: (session) => gateway.session(session)?.audit,
     countRefused: (code, count) => gateway.traffic.countRefused(code, count),
-    connect: (options, remote) => {
-      return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: url(), ...options })
+    connect: async (options, remote) => {
+      for (;;) {
+        try {
+          return await connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: url(), ...options })
+        } catch (error) {
+          // A login that has timed out because of a long Redis script is repeated, so that its client only waits.
+          if (!(error instanceof MeshError && error.code === 'NoQuorum' && replica.driver.excusesSilence)) throw error
+          await pause(systemClock, LOGIN_RETRY_MS)
+        }
+      }
     },
     ready: () => readiness.ready(),
     isDiskFull: () => space.isShort,

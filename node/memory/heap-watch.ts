@@ -232,8 +232,10 @@ export class HeapWatch {
     const { clock, heap, logger } = this.#options
     const liveBytes = this.#bytesInUse()
     const previous = this.#level
+    // A sudden drop needs no hysteresis. Otherwise the temporary values of one script could leave the alarm on for good.
+    const hasDropped = this.#liveBytes - liveBytes > MARGIN * this.limitBytes
     this.#liveBytes = liveBytes
-    this.#level = levelOf(liveBytes / this.limitBytes, previous)
+    this.#level = levelOf(liveBytes / this.limitBytes, hasDropped ? 'none' : previous)
     this.#cancelRecheck?.()
     if (this.raisesAlarm && this.#level !== 'none')
       this.#cancelRecheck = clock.setTimer(Math.max(RECHECK_MS, RECHECK_PAUSES * this.#pauseMs), () => this.#collect())

@@ -1,3 +1,4 @@
+/** Runs the programs of job frameworks against a node. */
 import { execFile } from 'node:child_process'
 import process from 'node:process'
 import { promisify } from 'node:util'

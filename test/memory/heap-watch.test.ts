@@ -15,11 +15,20 @@ function watching(heap = new TestHeap(), budgetBytes = heap.limitBytes) {
 
 it('A level begins above its watermark, and ends well below it', () => {
   const { heap, watch } = watching()
-  const levels = [0.39, 0.41, 0.36, 0.61, 0.56, 0.54, 0.34, 0.39].map((live) => {
+  const levels = [0.39, 0.41, 0.37, 0.61, 0.57, 0.54, 0.34, 0.39].map((live) => {
     heap.grow(live, { isFull: true })
     return watch.level
   })
   expect(levels).toEqual(['none', 'high', 'high', 'critical', 'critical', 'high', 'none', 'none'])
+})
+
+it('A spike leaves no alarm in a heap that is just below the watermark', () => {
+  const { heap, watch } = watching()
+  const levels = [0.38, 0.79, 0.38].map((live) => {
+    heap.grow(live, { isFull: true })
+    return watch.level
+  })
+  expect(levels).toEqual(['none', 'critical', 'none'])
 })
 
 it('Garbage raises no alarm, and causes a collection only when the heap may have passed a watermark', () => {

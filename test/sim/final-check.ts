@@ -6,28 +6,10 @@
  * A majority of members is up and connected throughout, so the expected outcome is never ambiguous.
  */
 import type { NodeId } from '../../raft/index.ts'
-import type { Trace } from '../simulation/trace.ts'
 import { Violation } from '../simulation/violation.ts'
-import type { Random } from '../support/random.ts'
-import { checkLongEntry, type Stalls } from './long-entries.ts'
-import type { Network } from './network.ts'
+import type { CheckContext } from './check-context.ts'
+import { checkLongEntry } from './long-entries.ts'
 import type { SimulatedNode } from './node.ts'
-import type { FinalCheckKind } from './swarm.ts'
-
-export interface CheckContext {
-  readonly kind: FinalCheckKind | 'longEntry'
-  /** The number of configured members. */
-  readonly members: number
-  /** The nodes that are still voters. */
-  readonly nodes: readonly SimulatedNode[]
-  readonly network: Network
-  readonly trace: Trace
-  readonly random: Random
-  readonly stalls: Stalls
-  readonly proposeLong: (leader: SimulatedNode) => void
-  /** Advances simulated time; ends early when `until` holds. */
-  readonly run: (ms: number, until?: () => boolean) => Promise<void>
-}
 
 /** Long enough for several election timeouts of the isolated node. */
 const isolationMs = 3000

@@ -30,8 +30,8 @@ describe('the check of the model', () => {
     ],
     ["import * as names from '../../../wire/model/names.ts'", '* from wire/model/names.ts'],
     [
-      "export { retryBackoffMs } from '../../../node/machine/delivery/backoff.ts'",
-      'retryBackoffMs from node/machine/delivery/backoff.ts',
+      "export { retryBackoffMs } from '../../../node/machine/base/backoff.ts'",
+      'retryBackoffMs from node/machine/base/backoff.ts',
     ],
     ["const { limits } = await import('../../../wire/limits.ts')", 'from wire/limits.ts'],
     ["import { encodeFrame } from '../support/frames.ts'", 'encodeFrame from test/machine/support/frames.ts'],

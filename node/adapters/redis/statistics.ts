@@ -1,7 +1,6 @@
 /** The counters of this node's Redis port, which INFO reports. They start at 0 when the node starts. */
 import type { Args } from '../../keyspace/base/arguments.ts'
 import { word } from '../../keyspace/base/arguments.ts'
-import type { Command, Request } from './command.ts'
 
 /** Scripts can make up error codes, so only this many are counted by name. */
 const ERROR_CODES_MAX = 128
@@ -20,7 +19,7 @@ export class Statistics {
   inputBytes = 0
   outputBytes = 0
   errors = 0
-  readonly calls = new Map<Command, Calls>()
+  readonly calls = new Map<object, Calls>()
   readonly errorsByCode = new Map<string, number>()
   /** The current second of the clock, and the numbers of commands in it and in the second before it. */
   #second = 0
@@ -28,7 +27,11 @@ export class Statistics {
   #inLastSecond = 0
 
   /** Counts a request that has its reply. `ms` is its share of the time that its pipeline took. */
-  countRequest({ command, args, bytes }: Request, ms: number, nowMs: number): void {
+  countRequest(
+    { command, args, bytes }: { readonly command?: object | undefined; readonly args: Args; readonly bytes: number },
+    ms: number,
+    nowMs: number,
+  ): void {
     this.inputBytes += bytes
     if (command === undefined) return
     const calls = this.calls.get(command) ?? this.#addCalls(command, args)
@@ -52,7 +55,7 @@ export class Statistics {
     return this.#inLastSecond
   }
 
-  #addCalls(command: Command, args: Args): Calls {
+  #addCalls(command: object, args: Args): Calls {
     const calls = { name: word(args[0]).toLowerCase(), count: 0, ms: 0 }
     this.calls.set(command, calls)
     return calls

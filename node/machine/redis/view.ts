@@ -103,7 +103,7 @@ export class RedisView {
     return (read && transactionsOf(state.rules, read))?.some((each) => isRequeue(state, each)) === true
   }
 
-  jobIdOf(list: string, element: Buffer): string | undefined {
+  jobIdOf(list: string, element: Uint8Array): string | undefined {
     return pushedJobIdOf(list, element)
   }
 

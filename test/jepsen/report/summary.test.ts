@@ -25,7 +25,7 @@ it('the summary gives the verdict, the faults, the outcomes and the next steps i
   expect(text).toContain(
     `publish: ${publishes('ok')} succeeded; ${publishes('fail')} failed without effect; ${publishes('info')} timed out`,
   )
-  expect(run.stats.filter(({ f, told }) => told > 0 && !text.includes(`  ${f}: `))).not.toEqual([])
+  expect([run.history.some(({ f }) => f === 'deliver'), text.includes('deliver:')]).toEqual([true, false])
   expect(text).toContain(`${path.join('results', 'report.html')}\nRepeat this run: ${commandOf(run.settings)}`)
 })
 

@@ -13,7 +13,7 @@ import type { Blocked } from './waiters.ts'
 const REDELIVERIES: readonly Operation['type'][] = ['claim', 'claimIdle', 'retake']
 
 /** The reply to an EXEC whose commands were all queued, and then refused together. */
-export class ExecAbort extends ErrorReply {
+class ExecAbort extends ErrorReply {
   readonly cause: ErrorReply
 
   constructor(cause: ErrorReply) {

@@ -3,10 +3,15 @@
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
 import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
+import type { AdapterHost } from '../../shared/adapter.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
-import type { Services } from '../command.ts'
 import { stringOf } from '../mapping.ts'
-import { KEY_EVENT_CHANNELS } from './key-events.ts'
+import { KEY_EVENT_CHANNELS, type KeyEvents } from './key-events.ts'
+
+interface Sources {
+  readonly host: AdapterHost
+  readonly keyEvents: KeyEvents
+}
 
 const PUSHES = { channel: 'message', shard: 'smessage', pattern: 'pmessage' } as const
 export const GLOB = 'glob '
@@ -22,7 +27,7 @@ export interface Subscriber {
 }
 
 export class Subscriptions {
-  readonly #services: Pick<Services, 'host' | 'keyEvents'>
+  readonly #services: Sources
   readonly #subscriber: Subscriber
   /** For each subscription, the function that ends it. The key is the channel or pattern, decoded as Latin-1. */
   readonly #all: Record<ListenerKind, Map<string, () => void>> = {
@@ -31,7 +36,7 @@ export class Subscriptions {
     pattern: new Map(),
   }
 
-  constructor(services: Pick<Services, 'host' | 'keyEvents'>, subscriber: Subscriber) {
+  constructor(services: Sources, subscriber: Subscriber) {
     this.#services = services
     this.#subscriber = subscriber
   }

@@ -14,7 +14,7 @@ const JSON_TASK_ID = /^\{"__huey__": "message", "value": \{"id": ([^,]+)/
 const UUID_END = /-[\da-f]{4}-([\da-f]{12})/g
 
 /** The id that the adapter sends with the push of a single element, since the machine does not read that element. */
-export function pushedJobIdOf(list: string, element: Buffer): string | undefined {
+export function pushedJobIdOf(list: string, element: Uint8Array): string | undefined {
   return QUEUE_KEY.test(list) ? jobIdOf(list, latin1Of(element)) : undefined
 }
 

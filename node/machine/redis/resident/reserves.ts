@@ -15,7 +15,7 @@ export const DRAIN_RESERVE = 0.1
 /** At the memory alarm's critical level, how much memory the transactions of workers may add in all. */
 export const CRITICAL_RESERVE_BYTES = 8 * 1024 * 1024
 
-export const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
+const VALUE_QUOTAS = ['redisKeys', 'redisBytes', 'diskBytes'] as const
 
 /** Checks the memory alarm, limits and quotas. `reserve` (0 to 1) is the usable share of the workers' headroom. */
 export function roomRejection(change: NetChange, reserve: number): Rejection | undefined {
