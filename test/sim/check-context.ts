@@ -1,4 +1,4 @@
-/** What the final check of a run can see and do. */
+/** The context of a final check: a healed cluster. */
 import type { Trace } from '../simulation/trace.ts'
 import type { Random } from '../support/random.ts'
 import type { Network } from './network.ts'

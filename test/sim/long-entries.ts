@@ -1,5 +1,5 @@
 /**
- * Long entries, which block each member that applies them (raft/stalls.ts), and the final check of a run that has them.
+ * The final check of a run with long entries, which block each member that applies them (raft/stalls.ts).
  * A stall alone must cause no election, and its excuse must not keep a lost leader in place.
  */
 import { Violation } from '../simulation/violation.ts'

@@ -1,10 +1,9 @@
-/** Draws how long the members of a simulated cluster block while they apply a long entry. */
+/** How long the members of a run block while they apply a long entry (raft/stalls.ts). */
 import type { Random } from '../support/random.ts'
 
 /** The slowest member takes up to this many times as long as the fastest one. Raft tolerates three. */
 const slownessMax = 2.7
 
-/** The durations of a run's stalls. */
 export class Stalls {
   /** The bound that the state machine reports to Raft. */
   readonly msMax: number
