@@ -25,7 +25,8 @@ it('the summary gives the verdict, the faults, the outcomes and the next steps i
   expect(text).toContain(
     `publish: ${publishes('ok')} succeeded; ${publishes('fail')} failed without effect; ${publishes('info')} timed out`,
   )
-  expect([run.history.some(({ f }) => f === 'deliver'), text.includes('deliver:')]).toEqual([true, false])
+  const event = { ...run.history.at(-1)!, process: 999, type: 'ok', f: 'lost' } as const
+  expect(summaryOf({ ...run, history: [...run.history, event] }, 'results')).not.toContain('lost:')
   expect(text).toContain(`${path.join('results', 'report.html')}\nRepeat this run: ${commandOf(run.settings)}`)
 })
 
