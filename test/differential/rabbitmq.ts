@@ -15,8 +15,8 @@ export interface Rabbitmq {
 }
 
 /**
- * `ports` are for clients, for Erlang's distribution, and for its port mapper. A fourth one turns on the management
- * plugin, and is its port.
+ * `ports` are for clients, for Erlang's distribution, and for its port mapper. A fourth one turns on the plugins for
+ * management and shovels, and is the port of the management API.
  */
 export async function startRabbitmq(ports: readonly number[], virtualHosts: readonly string[]): Promise<Rabbitmq> {
   const [port, distributionPort, mapperPort, managementPort] = ports
@@ -26,7 +26,7 @@ export async function startRabbitmq(ports: readonly number[], virtualHosts: read
   const plugins = ['rabbitmq_consistent_hash_exchange']
   const settings = [`load_definitions = ${file('definitions.json')}`, 'log.file.level = critical']
   if (managementPort !== undefined) {
-    plugins.push('rabbitmq_management')
+    plugins.push('rabbitmq_management', 'rabbitmq_shovel')
     settings.push(
       `management.tcp.port = ${managementPort}`,
       'management.tcp.ip = 127.0.0.1',

@@ -111,7 +111,10 @@ it('every job runs once after the copier was killed twice, and the leader once',
   await moved.promoteJobs()
   closeAfterTest(new Worker('jobs', async ({ name }) => void ran.push(name), { ...at(mesh), concurrency: 10 }))
   const expected = [...numbered(300, 'job'), ...numbered(20, 'delayed'), ...numbered(2, 'child'), 'parent', 'scheduled']
-  await eventually(async () => (await moved.getCompletedCount()) === expected.length)
+  await eventually(async () => (await moved.getCompletedCount()) === expected.length, {
+    withinMs: HANG_MS,
+    pollMs: 500,
+  })
   expect(ran.sort()).toEqual(expected.sort())
   await runFrameworks('after', mesh, test.signal)
   for (const [from, ids] of [
