@@ -202,7 +202,9 @@ describe('the documents', () => {
   })
 
   it('list every limit with its value', () => {
-    expect(checkLimits(readText('docs/reference/limits.md'), limits)).toEqual([])
+    // The limits that apply only until an upgrade is finalized are on the page of that upgrade.
+    const pages = ['docs/reference/limits.md', 'docs/PROTOCOL.md', ...markdownIn('docs/upgrade')]
+    expect(checkLimits(pages.map((page) => readText(page)).join('\n'), limits)).toEqual([])
   })
 
   it('list every folder of the product', () => {

@@ -2,10 +2,15 @@
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
+import { RELEASES } from '../releases/releases.ts'
 import { checkLinks } from './documents.ts'
 import { readText } from './sources.ts'
 
 const WORDS_MAX = 28_000
+const REFERENCE_WORDS_MAX = 75_000
+const REFERENCE_PAGE_WORDS_MAX = 3_000
+/** Pages that are one long list to look things up in, and so may exceed the limit for a page. */
+const TABLES_OF_OPTIONS = ['docs/reference/limits.md', 'docs/reference/metrics.md']
 const UPGRADE_STEPS = 'docs/operations/upgrade.md'
 
 function pagesIn(folder: string): string[] {
@@ -29,6 +34,29 @@ it('the pages that a user reads from front to back have at most 28,000 words', (
   const total = pages.reduce((sum, page) => sum + wordsOf(page), 0)
   const counts = pages.map((page) => `${wordsOf(page)} ${page}`).join('\n')
   expect(total, `Move details to docs/reference/. The pages have:\n${counts}\n`).toBeLessThanOrEqual(WORDS_MAX)
+})
+
+it('the reference has at most 75,000 words', () => {
+  const total = pagesIn('docs/reference').reduce((sum, page) => sum + wordsOf(page), 0)
+  expect(total, 'Remove what another page, the API reference or --help says').toBeLessThanOrEqual(REFERENCE_WORDS_MAX)
+})
+
+it('a page of the reference has at most 3,000 words, unless it is a table of options', () => {
+  const pages = pagesIn('docs/reference').filter((page) => !TABLES_OF_OPTIONS.includes(page))
+  const long = pages.filter((page) => wordsOf(page) > REFERENCE_PAGE_WORDS_MAX)
+  expect(long.map((page) => `${wordsOf(page)} ${page}`)).toEqual([])
+})
+
+it('only the pages on upgrades speak of earlier releases or machine versions', () => {
+  const numbers = RELEASES.map(({ version }) => version.replaceAll('.', '\\.')).join('|')
+  const history = new RegExp(
+    `machine\\s+versions?|(?:earlier|older|previous)\\s+releases?|(?<![\\d.])(?:${numbers})(?!\\.?\\d)`,
+    'gi',
+  )
+  const folders = ['docs/guide', 'docs/migrate', 'docs/operations', 'docs/reference']
+  const pages = ['README.md', ...folders.flatMap(pagesIn)].filter((page) => page !== UPGRADE_STEPS)
+  const found = pages.flatMap((page) => (readText(page).match(history) ?? []).map((words) => `${page}: ${words}`))
+  expect(found, "Move this to the release's page in docs/upgrade/").toEqual([])
 })
 
 it.each([
