@@ -1,6 +1,7 @@
 /** `meshmq migrate` between two clusters. test/differential/redis/migrate.test.ts has the tests with a real Redis. */
 import { beforeEach, expect, it } from 'vitest'
-import { redisAt, useCluster } from '../adapters/redis/cluster.ts'
+import { REDIS_PORT, redisAt, useCluster } from '../adapters/redis/cluster.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { fewRuns } from '../support/property.ts'
@@ -25,19 +26,21 @@ it('gives each list the form that its framework needs', async () => {
     'orders:wait': ['RPUSH', numbered(3)],
   } as const
   for (const [name, [push, elements]] of Object.entries(queues)) await send(from, [push, name, ...elements])
-  const resident = ['app:q:wait', 'app:q:7:logs', 'dramatiq:default', 'reply']
+  await send(from, ['RPUSH', 'app_queues:default', ...jobs('displayName', 3)])
+  const resident = ['asynq:{default}:pending', 'app:q:wait', 'app:q:7:logs', 'dramatiq:default', 'reply']
   for (const name of resident) await send(from, ['LPUSH', name, ...numbered(1200)])
   await send(from, 'SET app:q:id 7', 'HSET app:q:7 a 1', 'HSET dramatiq:default.msgs a 1', 'EXPIRE reply 3600')
   await send(from, 'XADD app:q:events * event added')
   const { code, report } = await migrate(from, to, '--json')
   expect([code, report.check.frameworks]).toEqual([
     0,
-    ['BullMQ or Bull', 'Celery', 'Dramatiq', 'RQ', 'Sidekiq', 'huey'],
+    ['Asynq', 'BullMQ or Bull', 'Celery', 'Dramatiq', 'Laravel', 'RQ', 'Sidekiq', 'huey'],
   ])
   const client = closeAfterTest(await destination().client('n1'))
   for (const [name, [, [oldest]]] of Object.entries(queues))
     expect((await client.queue(name).peek({ max: 1 }))[0]!.body, name).toBe(oldest)
-  for (const name of resident) await expect(client.queue(name).stats()).rejects.toMatchObject({ code: 'NotFound' })
+  for (const name of ['app_queues:default', ...resident.slice(1)])
+    await expect(client.queue(name).stats()).rejects.toMatchObject({ code: 'NotFound' })
   await expect(client.stream('app:q:events').stats()).rejects.toMatchObject({ code: 'NotFound' })
   // Reading has not converted the source's lists.
   expect(
@@ -58,7 +61,7 @@ it('copies only the selected keys, into another database', async () => {
 it('refuses a destination with selected keys, and a dry run writes nothing', async () => {
   const [from, to] = clients()
   await to.set('theirs', 1)
-  expect((await migrate(from, to, '--replace')).stderr).toContain('the source has none to copy')
+  expect((await migrate(from, to, '--replace')).stderr).toContain('the source has no selected keys')
   await from.set('ours', 1)
   for (const flags of [[], ['--dry-run']]) {
     const { code, stderr } = await migrate(from, to, ...flags)
@@ -168,8 +171,39 @@ it('accepts the TTLs that an outage during the migration has prolonged, and no l
   ] as const) {
     await send(to, `EXPIRE key ${86400 + seconds}`, `HEXPIRE hash ${86400 + seconds} FIELDS 1 a`)
     await send(to, `SET expired-at-source 1 EX ${seconds}`)
-    expect((await migrate(from, to, '--json')).report.verification).toMatchObject({ differences })
+    if (differences === 0) await from.set('never-copied', 1, 'EX', 1_800)
+    const { verification } = (await migrate(from, to, '--json')).report
+    expect(verification).toMatchObject({ differences: differences || 1 })
   }
+  await from.del('never-copied')
+  expect(await migrate(from, to)).toMatchObject({ code: 0 })
+})
+
+it('counts the lists with a resident prefix as keys in memory', async () => {
+  const [from, to] = clients()
+  const { admin } = closeAfterTest(await destination().client('n1'))
+  await send(from, 'RPUSH events:1 a', 'RPUSH events:2 a')
+  const needs = async () => {
+    const { limits } = (await migrate(from, to, '--dry-run', '--json')).report.check
+    return limits.find(({ name }: { name: string }) => name === 'redisKeys').needed
+  }
+  const before = await needs()
+  await admin.setResidentPrefixes(['events:'])
+  expect((await needs()) - before).toBe(2)
+  await admin.setResidentPrefixes(null)
+})
+
+it("refuses to copy all keys for a user who cannot see some of the source's", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, tokens: ['a'.repeat(32)] }, 1))
+  const [from, to] = [redisAt(mesh, 'n1', { password: 'a'.repeat(32) }), redisAt(destination())]
+  const { admin } = closeAfterTest(await mesh.client('n1', { token: 'a'.repeat(32) }))
+  await admin.setUser('ann', { tokens: { main: 'b'.repeat(32) }, rights: { read: ['own.*'] } })
+  await send(from, 'SET own.a 1', 'RPUSH celery job')
+  await to.rpush('celery', 'older job')
+  const url = urlOf(from).replace('//', `//ann:${'b'.repeat(32)}@`)
+  expect(await migrate(url, to, '--replace')).toMatchObject({ code: 1, stderr: expect.stringContaining('1 more keys') })
+  expect(await migrate(url, to, '--match', 'own.*')).toMatchObject({ code: 0 })
+  expect((await to.keys('*')).sort()).toEqual(['celery', 'own.a'])
 })
 
 it('reports pending entries whose messages were deleted, and copies the others', async () => {

@@ -86,3 +86,9 @@ it('Other messages are no tasks, even if their bodies cannot be decoded', () => 
   const isNoTask = (body: unknown) => taskOf({ body }) === undefined
   fc.assert(fc.property(fc.oneof(fc.anything(), fc.json(), fc.uint8Array()), isNoTask), { numRuns: runs(1_000) })
 })
+
+it("A long chain of Laravel's jobs does not show as arguments", () => {
+  const chain = Array.from({ length: 12 }, (_, i) => `i:${i};s:300:"${'x'.repeat(300)}";`).join('')
+  const command = `O:3:"Job":3:{s:7:"chained";a:12:{${chain}}s:10:"chainQueue";N;s:4:"user";i:7;}`
+  expect(textOf(laravel(command))).toBe('Laravel App\\Mail(user: 7)')
+})

@@ -44,8 +44,11 @@ export function phpPropertiesText(serialized: string, omitted: RegExp, charsMax:
       if (chars > charsMax) return [...parts, '…'].join(', ')
       // The name of a private or protected property begins with its scope between two null characters.
       const name = value(depth + 1, (text) => text.slice(text.lastIndexOf('\0') + 1))
-      const [before, text] = [chars, value(depth + 1, JSON.stringify)]
-      if (depth === 0 && omitted.test(name)) chars = before
+      const [before, isOmitted] = [chars, depth === 0 && omitted.test(name)]
+      // An omitted property is read to its end, however long it is, since the next one begins there.
+      if (isOmitted) chars = Number.NEGATIVE_INFINITY
+      const text = value(depth + 1, JSON.stringify)
+      if (isOmitted) chars = before
       else {
         parts.push(name === String(i) ? text : `${name}: ${text}`)
         chars = before + parts.at(-1)!.length + 2

@@ -29,6 +29,8 @@ export interface RedisServices {
   readonly memory: { readonly usedBytes: number; readonly peakBytes: number; readonly limitBytes: number }
   /** The limits that operators can set, with their present use. */
   limits(): readonly LimitUsage[]
+  /** Lists and streams whose keys begin with one of these are created in memory. */
+  readonly residentPrefixes: readonly string[]
   /** For each database: the number of its keys, and of those with a TTL. */
   keyCounts(): readonly { readonly keys: number; readonly expiring: number }[]
   /**

@@ -48,19 +48,28 @@ export async function check(
   selected: Survey,
   present: Survey,
   mode: 'new' | 'resume' | 'replace',
+  isDryRun: boolean,
 ): Promise<Check> {
   const { source, destination } = migration
   const { counts } = selected
   const [warnings, problems] = [evictionWarnings(migration), [] as string[]]
-  if (counts.keys === 0) warnings.push('the source has no selected keys')
+  if (counts.keys === 0) problems.push('the source has no selected keys: check its URL, its database and --match')
+  const hidden = await hiddenKeys(migration, counts.keys)
+  if (hidden > 0) {
+    const problem = `the source has ${hidden} more keys than its user can list: give a user who may read all, or select keys with --match`
+    // During a dry run, the source's programs may still be adding and deleting keys.
+    if (isDryRun) warnings.push(problem)
+    else problems.push(problem)
+  }
+  if (source.info.role === 'slave' && source.info.master_link_status !== 'up')
+    problems.push(
+      'the source is a replica that has lost its master, so it may be outdated: give the address of the master',
+    )
   if (present.counts.keys > 0 && mode !== 'resume') {
     const keys = `${present.counts.keys} selected keys, such as ${present.examples.join(', ')}`
     if (mode === 'replace') warnings.push(`--replace deletes the destination's ${keys}`)
     else problems.push(`the destination already has ${keys}: select others, or give --replace to delete them`)
   }
-  // An empty source is more likely a wrong URL than the wish to delete everything.
-  if (mode === 'replace' && counts.keys === 0 && present.counts.keys > 0)
-    problems.push('--replace would only delete keys, since the source has none to copy')
   if (counts.uncopyable > 0)
     problems.push(
       `${counts.uncopyable} keys cannot be copied: ${selected.problems.join('; ')}. Leave them out with --match`,
@@ -100,6 +109,15 @@ export async function check(
     warnings,
     problems,
   }
+}
+
+/** meshmq's SCAN leaves out the keys that the user may not see, so neither the copy nor the verification would miss them. */
+async function hiddenKeys({ source, pairs, match }: Migration, listed: number): Promise<number> {
+  if (!source.isMeshmq || match !== undefined) return 0
+  const size = () => pairs.reduce((sum, { from }) => sum + from.size, 0)
+  const before = size()
+  await retrying(() => source.refresh())
+  return Math.min(before, size()) - listed
 }
 
 /** Returns why the destination cannot hold one of the source's databases. */

@@ -60,7 +60,7 @@ function pairsOf(source: Server, destination: Server): Pair[] {
 }
 
 async function run(migration: Migration, options: MigrationOptions, report: Report): Promise<void> {
-  const { source, destination, pairs, match } = migration
+  const { source, destination, pairs } = migration
   const say = (line: string) => (options.json ? undefined : printLine(line))
   const unfit = databaseProblem(migration)
   if (unfit !== undefined) throw new MeshError('Precondition', unfit)
@@ -74,12 +74,12 @@ async function run(migration: Migration, options: MigrationOptions, report: Repo
       withProgress('checking', undefined, (onProgress) =>
         survey(
           pairs.map((pair) => pair[side]),
-          match,
+          migration,
           onProgress,
         ),
       )
     const mode = options.replace ? 'replace' : earlier ? 'resume' : 'new'
-    report.check = await check(migration, await surveyOf('from'), await surveyOf('to'), mode)
+    report.check = await check(migration, await surveyOf('from'), await surveyOf('to'), mode, options.dryRun === true)
     const { keys, problems } = report.check
     if (!options.json) await printCheck(report.check)
     if (problems.length > 0) throw new MeshError('Precondition', `nothing was copied: ${problems.join('; ')}`)

@@ -44,6 +44,11 @@ export class Server {
     return Object.keys(this.info).flatMap((name) => (/^db\d+$/.test(name) ? Number(name.slice(2)) : []))
   }
 
+  /** The beginnings of the names of the lists and streams that meshmq creates in memory. */
+  get residentPrefixes(): readonly string[] {
+    return JSON.parse(this.info.resident_prefixes ?? '[]')
+  }
+
   /** How often each command was called, by its name in lower case. Redis 7 also names subcommands, as in `client|id`. */
   get calls(): Record<string, number> {
     const calls: Record<string, number> = {}
@@ -114,12 +119,19 @@ export class Database {
   readonly connection: Connection
   /** Sizes the batches of keys. */
   readonly pager: Pager
+  /** The markers that scans have left out. */
+  readonly markers = new Set<string>()
 
   constructor(server: Server, number: number) {
     this.server = server
     this.number = number
     this.connection = new Connection(server.endpoint, number)
     this.pager = new Pager(this.connection)
+  }
+
+  /** The number of keys by the last INFO, which counts also those that the user may not see. */
+  get size(): number {
+    return (numbersOf(this.server.info[`db${this.number}`]).keys ?? 0) - this.markers.size
   }
 
   /** Redis and Valkey count the hashes that have fields with a TTL, which usually saves one command for each hash. */
@@ -136,7 +148,8 @@ export class Database {
       // SCAN may repeat a key, and two concurrent copies of a list would mix their elements.
       const byName = new Map(found.map((key) => [key.toString('latin1'), key]))
       cursor = String(next)
-      yield { cursor, keys: [...byName].flatMap(([name, key]) => (name.startsWith(MARKER_PREFIX) ? [] : [key])) }
+      for (const name of byName.keys()) if (name.startsWith(MARKER_PREFIX)) this.markers.add(name)
+      yield { cursor, keys: [...byName].flatMap(([name, key]) => (this.markers.has(name) ? [] : [key])) }
     } while (cursor !== '0')
   }
 }

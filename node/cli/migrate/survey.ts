@@ -3,7 +3,7 @@ import { limits } from '../../../wire/limits.ts'
 import { retrying } from './connection.ts'
 import { classify } from './frameworks.ts'
 import { bytesOf, ELEMENT_BYTES_MAX, type Key, readKeys, readPages, TYPES } from './read.ts'
-import { type Database, shownKey } from './server.ts'
+import { type Database, type Migration, shownKey } from './server.ts'
 
 export const REDIS_LIMITS = [
   'redisKeys',
@@ -44,17 +44,18 @@ const STREAM_STRING_HEAP = 28
 
 export async function survey(
   databases: readonly Database[],
-  match: string | undefined,
+  { match, destination }: Migration,
   onProgress: (keys: number) => void,
 ): Promise<Survey> {
   const counts = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as Counts
   const result: Survey = { counts, types: {}, frameworks: new Set(), examples: [], problems: [] }
+  const { residentPrefixes } = destination
   for (const database of databases) {
     for await (const { keys } of database.scan(match)) {
       const measures: Measure[] = []
       await retrying(() =>
         readKeys(database, keys, async (key, i) => {
-          measures[i] = await measure(database, key)
+          measures[i] = await measure(database, key, residentPrefixes)
         }),
       )
       for (const [i, { type, framework, problem, counts: own }] of measures.entries()) {
@@ -79,14 +80,17 @@ interface Measure {
   readonly counts: Partial<Counts>
 }
 
-async function measure(database: Database, key: Key): Promise<Measure> {
+async function measure(database: Database, key: Key, residentPrefixes: readonly string[]): Promise<Measure> {
   const { name, type } = key
   const { framework, form } = await classify(database, key)
   const counts = { bytes: name.length, redisGroups: 0, redisPendingEntries: 0, deletedPending: 0, expiringFields: 0 }
-  let [rows, strings, largest] = [0, 0, 0]
+  let [rows, strings, largest, longestName] = [0, 0, 0, 0]
   await readPages(database, key, (parts) => {
     for (const part of parts) {
-      if (part.kind === 'group') counts.redisGroups++
+      if (part.kind === 'group') {
+        counts.redisGroups++
+        for (const { length } of [part.group, ...part.consumers]) longestName = Math.max(longestName, length)
+      }
       if (part.kind === 'pending') {
         counts.redisPendingEntries += part.entries.length
         counts.deletedPending += part.deleted
@@ -104,7 +108,9 @@ async function measure(database: Database, key: Key): Promise<Measure> {
       }
     }
   })
-  const isObject = (type === 'list' || type === 'stream') && form !== 'resident' && name.length <= limits.nameBytesMax
+  const isInMemory =
+    form === 'resident' || residentPrefixes.some((prefix) => name.toString('latin1').startsWith(prefix))
+  const isObject = (type === 'list' || type === 'stream') && !isInMemory && name.length <= limits.nameBytesMax
   const isResident = !isObject && !(type === 'string' && largest > 1024)
   const isSmallHash = type === 'hash' && rows <= 128 && counts.bytes <= 4096
   const [ofKey, ofRow] = isSmallHash ? SMALL_HASH_HEAP : (heapByType[type] ?? [0, 0])
@@ -112,7 +118,11 @@ async function measure(database: Database, key: Key): Promise<Measure> {
   const usage = isObject
     ? { [type === 'list' ? 'queues' : 'partitions']: 1 }
     : { redisKeys: 1, redisBytes: counts.bytes, redisMemory: isResident ? heap : 0 }
-  return { type, framework, problem: problemOf(key, largest, isResident), counts: { ...counts, ...usage } }
+  const problem =
+    longestName > limits.nameBytesMax
+      ? `has a group or a consumer whose name exceeds ${limits.nameBytesMax} bytes`
+      : problemOf(key, largest, isResident)
+  return { type, framework, problem, counts: { ...counts, ...usage } }
 }
 
 function problemOf({ name, type, deadline }: Key, largest: number, isResident: boolean): string | undefined {

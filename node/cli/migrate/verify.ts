@@ -23,6 +23,8 @@ export interface Verification {
 interface Expiry {
   readonly deadline: number
   readonly earliest: number
+  /** From this time on, the other side may lack it. What is alive at the source must be at the destination. */
+  readonly due: number
 }
 
 type ExpiryOf = (side: Database, deadline: number) => Expiry
@@ -36,14 +38,14 @@ interface Summary extends Expiry, Pick<Key, 'type'> {
 }
 
 export async function verify(
-  { pairs, match }: Migration,
+  { source, pairs, match }: Migration,
   startedMs: number,
   onProgress: (keys: number) => void,
 ): Promise<Verification> {
-  const expiryOf: ExpiryOf = ({ server }, deadline) => ({
-    deadline,
-    earliest: deadline - (server.isMeshmq ? Math.max(0, Date.now() - startedMs) : 0),
-  })
+  const expiryOf: ExpiryOf = ({ server }, deadline) => {
+    const earliest = deadline - (server.isMeshmq ? Math.max(0, Date.now() - startedMs) : 0)
+    return { deadline, earliest, due: server === source ? deadline : earliest }
+  }
   const result: Verification = { keys: 0, differences: 0, examples: [] }
   const compareAll = async (pair: Pair, keys: readonly Buffer[]) => {
     for (const [i, difference] of (await retrying(() => compare(pair, keys, expiryOf))).entries()) {
@@ -173,8 +175,8 @@ function shownTtl({ deadline }: Summary): string {
   return Number.isFinite(deadline) ? `${Math.round((deadline - performance.now()) / 1000)} s` : 'unset'
 }
 
-function isDue({ earliest }: Expiry): boolean {
-  return earliest <= performance.now() + TTL_TOLERANCE_MS
+function isDue({ due }: Expiry): boolean {
+  return due <= performance.now() + TTL_TOLERANCE_MS
 }
 
 function isSameExpiry(a: Expiry, b: Expiry): boolean {

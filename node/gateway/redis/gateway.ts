@@ -107,6 +107,10 @@ export class RedisGateway {
     return { usedBytes, peakBytes: this.#peakBytes, limitBytes }
   }
 
+  get residentPrefixes(): readonly string[] {
+    return this.#replica.machine.redis.residentPrefixes
+  }
+
   limits(): readonly LimitUsage[] {
     return this.#replica.machine.limits()
   }

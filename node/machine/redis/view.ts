@@ -6,6 +6,7 @@
 import { FrameKind, viewOf } from '../../../wire/frame.ts'
 import { readPublishFrame } from '../../../wire/frames/publish.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
+import { DEFAULT_RESIDENT_PREFIXES } from '../../../wire/model/management/keyspace.ts'
 import type { FailingScript } from '../../../wire/model/management/problems.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
@@ -181,6 +182,10 @@ export class RedisView {
 
   get scriptUnits(): number {
     return residentOf(this.#state).localScriptUnits
+  }
+
+  get residentPrefixes(): readonly string[] {
+    return this.#state.residentPrefixes ?? DEFAULT_RESIDENT_PREFIXES
   }
 
   keyCounts(): KeyCount[] {

@@ -79,6 +79,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   Cluster: () => ({ cluster_enabled: 0 }),
   Limits({ services }) {
     const fields: Fields = { heap_limit: getHeapStatistics().heap_size_limit }
+    fields.resident_prefixes = JSON.stringify(services.host.redis.residentPrefixes)
     for (const { name, used, limit } of services.host.redis.limits()) {
       if (/^(redis|queues$|partitions$)/.test(name)) fields[`limit_${name}`] = `used=${used},limit=${limit}`
     }
