@@ -82,7 +82,31 @@ it('--replace spares the queues of other protocols', async () => {
   await queue.send('important')
   await from.set('ours', 1)
   expect((await migrate(from, to, '--replace')).stdout).toContain('"invoices": it is missing at the source')
+  await from.rpush('invoices', 'a', 'b')
+  expect((await migrate(from, to, '--replace')).stderr).toContain('"invoices" would replace a queue')
   expect(await to.llen('invoices')).toBe(1)
+})
+
+it('refuses the opposite direction of an unfinished copy, and a verification of no keys', async () => {
+  const [from, to] = clients()
+  const queue = closeAfterTest(await destination().client('n1')).queue('obstacle')
+  closeAfterTest({ close: async () => void (await queue.delete()) })
+  await queue.declare()
+  await queue.send('leaves the migration unfinished')
+  await from.set('ours', 1)
+  expect(await migrate(from, to, '--replace')).toMatchObject({ code: 1 })
+  expect((await migrate(to, from, '--replace')).stderr).toContain('FROM is an unfinished copy of TO')
+  expect((await migrate(from, to, '--verify', '--match', 'mistyped*')).stderr).toContain('neither side has')
+})
+
+it('reports writes to the source during the verification, even if it finds no difference', async () => {
+  const [from, to] = clients()
+  await from.mset(numbered(2_000).flatMap((key) => [key, 1]))
+  let isRunning = true
+  const writing = eventually(async () => (await from.set('0', 1)) && !isRunning)
+  const { code, stderr } = await migrate(from, to).finally(() => (isRunning = false))
+  await writing
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/writes during the verification \(\d+ SET\)/)])
 })
 
 it('estimates the use of each limit, and prints the commands that make the keys fit', async () => {

@@ -2,6 +2,7 @@
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { approximateSize } from '../io/size.ts'
 import { retrying } from './connection.ts'
+import { oppositeMarker } from './marker.ts'
 import { type Migration, numbersOf, type Server } from './server.ts'
 import { REDIS_LIMITS, type Survey } from './survey.ts'
 
@@ -53,7 +54,15 @@ export async function check(
   const { source, destination } = migration
   const { counts } = selected
   const [warnings, problems] = [evictionWarnings(migration), [] as string[]]
-  if (counts.keys === 0) problems.push('the source has no selected keys: check its URL, its database and --match')
+  if (counts.keys === 0) {
+    const advice = mode === 'replace' ? ". If it is right, delete the destination's keys yourself" : ''
+    problems.push(`the source has no selected keys: check its URL, its database and --match${advice}`)
+  }
+  const opposite = await oppositeMarker(migration)
+  if (opposite !== undefined)
+    problems.push(
+      `FROM is an unfinished copy of TO: swap the URLs, or delete the key ${opposite} of FROM to go this way`,
+    )
   const hidden = await hiddenKeys(migration, counts.keys)
   if (hidden > 0) {
     const problem = `the source has ${hidden} more keys than its user can list: give a user who may read all, or select keys with --match`

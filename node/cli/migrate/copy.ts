@@ -1,9 +1,10 @@
 /** Copies the selected keys. Each key is deleted and then written, so any page of the scan can be repeated. */
+import { MeshError } from '../../../wire/errors.ts'
 import { type Argument, allOf, type Connection, retrying } from './connection.ts'
 import { classify, type Form } from './frameworks.ts'
 import { type Marker, writeMarker } from './marker.ts'
 import { bytesOf, type Key, type Part, readKeys, readPages } from './read.ts'
-import type { Migration, Pair } from './server.ts'
+import { type Migration, type Pair, shownKey } from './server.ts'
 
 type Request = readonly [command: string, ...args: Argument[]]
 
@@ -40,12 +41,24 @@ export async function copy(migration: Migration, marker: Marker, onProgress: (ke
 
 /** Deletes the selected keys at the destination. */
 export async function clear({ pairs, match, destination }: Migration): Promise<void> {
-  for (const { to } of pairs) {
-    // meshmq's FLUSHDB spares the queues and streams of other protocols, which SCAN also returns.
-    if (match === undefined && destination.isMeshmq) await retrying(() => to.connection.call('FLUSHDB'))
+  for (const pair of pairs) {
+    const { to } = pair
+    if (match === undefined && destination.isMeshmq) await flush(pair)
     else
       for await (const { keys } of to.scan(match))
         await retrying(() => allOf(keys.map((key) => to.connection.call('UNLINK', key))))
+  }
+}
+
+/** meshmq's FLUSHDB spares the queues and streams of other protocols, and the copy must not overwrite them either. */
+async function flush({ from, to }: Pair): Promise<void> {
+  await retrying(() => to.connection.call('FLUSHDB'))
+  for await (const { keys } of to.scan(undefined)) {
+    const counts = await retrying(() => allOf(keys.map((key) => from.connection.call('EXISTS', key))))
+    const taken = keys[counts.indexOf(1)]
+    if (taken === undefined) continue
+    const problem = `the source's key ${shownKey(to, taken)} would replace a queue or stream of another protocol`
+    throw new MeshError('Precondition', `nothing was copied: ${problem}; delete that, or name another database`)
   }
 }
 

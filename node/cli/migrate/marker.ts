@@ -1,6 +1,6 @@
 /** The marker of an unfinished migration: a key at the destination that says how far the copy has come. */
 import { createHash } from 'node:crypto'
-import { retrying } from './connection.ts'
+import { Refusal, retrying } from './connection.ts'
 import { MARKER_PREFIX, type Migration } from './server.ts'
 
 export interface Marker {
@@ -34,12 +34,25 @@ function nameOf({ source, match }: Migration): string {
   return MARKER_PREFIX + createHash('sha256').update(selection).digest('hex').slice(0, 8)
 }
 
-/** Returns undefined unless an earlier run with the same source and selection is unfinished. */
+/**
+ * Returns undefined unless an earlier run with the same source and selection is unfinished, and can go on at its cursor.
+ * Starting over would overwrite every key, although the destination may be in use by now.
+ */
 export async function readMarker(migration: Migration): Promise<Marker | undefined> {
   const text = await retrying(() => migration.destination.main.call('GET', nameOf(migration)))
   const [marker, fresh] = [parse(String(text)), newMarker(migration)]
   if (marker === undefined || (marker.address !== fresh.address && marker.dataId !== fresh.dataId)) return undefined
-  return marker.cursorScope === fresh.cursorScope ? marker : fresh
+  return marker.cursorScope === fresh.cursorScope ? marker : undefined
+}
+
+/** Returns the name of the marker if the source is itself the destination of an unfinished copy of the destination. */
+export async function oppositeMarker(migration: Migration): Promise<string | undefined> {
+  const opposite = { ...migration, source: migration.destination, destination: migration.source }
+  // The source's user need not have the permission for markers.
+  const marker = await readMarker(opposite).catch((error) =>
+    error instanceof Refusal ? undefined : Promise.reject(error),
+  )
+  return marker && nameOf(opposite)
 }
 
 function parse(text: string): Marker | undefined {

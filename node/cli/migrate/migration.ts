@@ -92,21 +92,37 @@ async function run(migration: Migration, options: MigrationOptions, report: Repo
     for (const server of [source, destination]) await retrying(() => server.refresh())
   }
   const current = { ...migration, pairs: pairsOf(source, destination) }
+  const advice = options.verify ? '' : ': stop the programs that use the keys, and run the command again with --replace'
+  const callsBefore = source.calls
   const verification = await withProgress('verifying', report.check?.keys, (onProgress) =>
     verify(current, marker.startedMs, onProgress),
   )
   report.verification = verification
   if (verification.differences === 0) {
+    if (verification.keys === 0)
+      throw new MeshError('Precondition', 'neither side has selected keys: check the URLs, their databases and --match')
+    // The comparison cannot notice a write to a key that it has passed.
+    const lateWrites = writesText(await writesSince(source, callsBefore))
+    const problem = `the source has served writes during the verification (${lateWrites})`
+    const isAllSelected =
+      migration.match === undefined && source.usedDatabases.every((each) => each === (source.endpoint.database ?? each))
+    if (lateWrites !== '' && isAllSelected) throw new MeshError('Conflict', `${problem}${advice}`)
+    if (lateWrites !== '') await say(`warning: ${problem}: make sure that none was to a selected key`)
     if (earlier !== undefined || !options.verify) await deleteMarker(migration)
     return say(`verified ${verification.keys} keys: both sides are equal`)
   }
   for (const { key, difference } of verification.examples) await say(`${key}: ${difference}`)
   const sourceWrites = await writesSince(source, marker.calls)
   report.verification = { ...verification, sourceWrites }
-  const writes = Object.entries(sourceWrites).map(([name, calls]) => `${calls} ${name.toUpperCase()}`)
-  const cause = writes.length === 0 ? '' : `, and the source has served writes meanwhile (${writes.join(', ')})`
-  const advice = options.verify ? '' : ': stop the programs that use them, and run the command again with --replace'
+  const writes = writesText(sourceWrites)
+  const cause = writes === '' ? '' : `, and the source has served writes meanwhile (${writes})`
   throw new MeshError('Conflict', `${verification.differences} keys differ${cause}${advice}`)
+}
+
+function writesText(writes: Readonly<Record<string, number>>): string {
+  return Object.entries(writes)
+    .map(([name, calls]) => `${calls} ${name.toUpperCase()}`)
+    .join(', ')
 }
 
 async function withProgress<Value>(
