@@ -52,7 +52,7 @@ export function unmountedVolume(
   const above = configured
     .filter((line) => !line.trimStart().startsWith('#'))
     .map(mountPointOf)
-    .filter((point) => point?.startsWith('/') && isInside(path.resolve(directory), point))
+    .filter((point) => point?.startsWith('/') && isInside(path.posix.resolve(directory), point))
   return above.find((point) => !isMounted.has(point))
 }
 

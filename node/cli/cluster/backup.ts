@@ -1,6 +1,7 @@
 /** `meshmq backup` writes a whole cluster to one file. `meshmq restore` creates a member of a new cluster from it. */
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import { expandHome } from '../../base/text-file.ts'
 import type { BackupVerification } from '../../index.ts'
 import { aborted, addSessionOptions, type SessionOptions, stopSignal, withStoppableClient } from '../connect/connect.ts'
@@ -196,6 +197,5 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   if (json) return printJson(report)
   const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
   await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)
-  const dataArgument = /\s/.test(data) ? `"${data}"` : data
-  await printLine(`Start the member with: meshmq start --id ${id} --data ${dataArgument} --listen … --cluster …`)
+  await printLine(`Start the member with: meshmq start --id ${id} --data ${shellWord(data)} --listen … --cluster …`)
 }
