@@ -87,6 +87,8 @@ export class RaftDriver {
   #expensiveIndex: LogIndex = 0
   /** The last long entry that was about to be applied. */
   #longIndex: LogIndex = 0
+  /** No later entry is long, since each was checked when it was appended. */
+  #mayBeLongIndex: LogIndex
   #isPeerStalled = false
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
@@ -113,6 +115,7 @@ export class RaftDriver {
     this.#applyBytesMax = options.applyBytesMax ?? APPLY_BYTES_MAX
     this.#pendingReads = new PendingReads(Math.floor(options.random() * 2 ** 48))
     this.#stalls = new ExpectedStalls(options.clock)
+    this.#mayBeLongIndex = this.#core.status().lastIndex
     const tickMs = options.tickMs ?? TICK_MS
     const { electionTicks, heartbeatTicks } = { ...RAFT_DEFAULTS, ...options.tuning }
     this.#electionTicks = electionTicks
@@ -267,7 +270,7 @@ export class RaftDriver {
 
   /** Whether peers may be blocked by a long entry, so that their silence is no sign of a failure. */
   get excusesSilence(): boolean {
-    return this.#stalls.excusesSilence(this.#core.appliedIndex)
+    return this.#stalls.mayExcuse && this.#stalls.excusesSilence(this.#core.appliedIndex)
   }
 
   status(): RaftStatus {
@@ -281,7 +284,7 @@ export class RaftDriver {
   #run<T>(action: () => T): T | undefined {
     if (this.#isStopped) return undefined
     try {
-      if (this.excusesSilence) this.#core.excuseSilence()
+      if (this.#stalls.mayExcuse && this.excusesSilence) this.#core.excuseSilence()
       const ticks = this.#ticker.count()
       if (ticks > 0) this.#core.tick(ticks)
       const result = action()
@@ -318,7 +321,7 @@ export class RaftDriver {
         this.#isAwaited = false
         this.#process(this.#core.ready())
       }
-      this.#reportPeerStall()
+      if (this.#stalls.mayExcuse || this.#isPeerStalled) this.#reportPeerStall()
       if (this.#core.hasReady()) this.#markDirty()
       const dueTicks = this.#pendingReads.isWaiting ? 1 : this.#core.dueTicks
       if (dueTicks < Number.POSITIVE_INFINITY) this.#ticker.wakeIn(Math.min(dueTicks, this.#timerTicksMax))
@@ -365,6 +368,7 @@ export class RaftDriver {
     for (const entry of entries) {
       const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
       if (stallMsMax === 0) continue
+      this.#mayBeLongIndex = Math.max(this.#mayBeLongIndex, entry.index)
       if (this.#core.isLeader) this.#stalls.proposed(entry.index, stallMsMax)
       else this.#stalls.expect(entry.index, stallMsMax)
     }
@@ -436,7 +440,7 @@ export class RaftDriver {
    */
   #postpones(entry: Entry): boolean {
     if (entry.index <= this.#expensiveIndex) return false
-    const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
+    const stallMsMax = entry.index > this.#mayBeLongIndex ? 0 : (this.#machine.stallMsMax?.(entry) ?? 0)
     if (stallMsMax === 0 && !this.#machine.isExpensive?.(entry)) return false
     this.#expensiveIndex = entry.index
     if (stallMsMax === 0) return true

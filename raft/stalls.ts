@@ -9,6 +9,8 @@ import type { LogIndex, NodeId } from './base/types.ts'
 const AFTERMATH_FACTOR = 2
 
 export class ExpectedStalls {
+  /** False while no stall is pending or recent. The driver checks this at each input, so it must be cheap. */
+  mayExcuse = false
   readonly #clock: Pick<Clock, 'now'>
   /** The long entries that this member has proposed, and that are not committed yet. */
   #proposals: { readonly index: LogIndex; readonly stallMsMax: number }[] = []
@@ -25,6 +27,7 @@ export class ExpectedStalls {
   }
 
   expect(index: LogIndex, stallMsMax: number): void {
+    this.mayExcuse = true
     this.#pendingIndex = Math.max(this.#pendingIndex, index)
     this.#pendingUntilMs = Math.max(this.#pendingUntilMs, this.#clock.now() + stallMsMax)
   }
@@ -47,6 +50,7 @@ export class ExpectedStalls {
   applied(stallMs: number, responsivePeers: readonly NodeId[]): void {
     const untilMs = this.#clock.now() + AFTERMATH_FACTOR * stallMs
     this.#aftermathUntilMs = Math.max(this.#aftermathUntilMs, untilMs)
+    this.mayExcuse = true
     for (const id of responsivePeers) this.#peersUntilMs.set(id, Math.max(this.#peersUntilMs.get(id) ?? 0, untilMs))
   }
 
@@ -57,7 +61,8 @@ export class ExpectedStalls {
   excusesSilence(appliedIndex: LogIndex): boolean {
     if (this.#isPending(appliedIndex)) return true
     if (this.#aftermathUntilMs > 0 && this.#clock.now() >= this.#aftermathUntilMs) this.#aftermathUntilMs = 0
-    return this.#aftermathUntilMs > 0
+    this.mayExcuse = this.#aftermathUntilMs > 0
+    return this.mayExcuse
   }
 
   /**

@@ -17,7 +17,7 @@ beforeAll(async () => {
   folder = mkdtempSync(path.join(data, 'test-library-'))
   writeFileSync(path.join(folder, 'package.json'), '{ "name": "service" }')
   const installed = path.join(folder, 'node_modules/meshmq')
-  cpSync(path.join(data, '../package.json'), path.join(installed, 'package.json'))
+  for (const file of ['package.json', 'LICENSE']) cpSync(path.join(data, '..', file), path.join(installed, file))
   await bundleLibrary(path.join(installed, 'dist/lib'))
   await bundleCommonJs(path.join(installed, 'dist/lib'), path.join(installed, 'dist/cjs'))
 })

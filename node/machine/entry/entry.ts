@@ -60,6 +60,16 @@ export function encodeEntry(stamp: EntryStamp, frames: readonly Uint8Array[]): U
   return entry
 }
 
+/** Whether the entry may have a frame of this kind. It validates and allocates nothing, unlike `readEntry`. */
+export function mayHaveFrame(data: Uint8Array, kind: number): boolean {
+  const ends = HEADER_BYTES + 4 * (data[2]! | (data[3]! << 8))
+  for (let at = HEADER_BYTES, start = ends + data[4]!; at < ends && start < data.length; at += 4) {
+    if (data[start] === kind) return true
+    start = data[at]! | (data[at + 1]! << 8) | (data[at + 2]! << 16) | (data[at + 3]! << 24)
+  }
+  return false
+}
+
 /** A parsed log entry: its timestamps and the bounds of its frames. The contents of the frames are not validated. */
 export interface EntryReader {
   readonly view: DataView

@@ -8,7 +8,7 @@ import { type PublishFrame, pipelineSectionOf } from '../../../wire/frames/publi
 import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
 import { invalid } from '../commands/result.ts'
-import { readEntry } from '../entry/entry.ts'
+import { mayHaveFrame, readEntry } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { inParts, rejectTransaction } from '../state/outcomes.ts'
@@ -109,6 +109,7 @@ export function stallMsMaxOf(state: State, attempt: Attempt): number {
  * it may not be applied yet.
  */
 export function entryStallMsMax(state: State, data: Uint8Array): number {
+  if (!mayHaveFrame(data, FrameKind.pipeline)) return 0
   const entry = readEntry(data)
   let ms = 0
   for (let frame = 0; entry !== undefined && frame < entry.frames; frame++) {
