@@ -1,7 +1,8 @@
-/** Copies the selected keys. Each key is deleted and then written, so any page of the scan can be repeated. */
+/** Copies the selected keys. Each key replaces what the destination has, so any page of the scan can be repeated. */
 import { MeshError } from '../../../wire/errors.ts'
 import { type Argument, allOf, type Connection, retrying } from './connection.ts'
 import { classify, type Form } from './frameworks.ts'
+import { forEachPage } from './lanes.ts'
 import { type Marker, writeMarker } from './marker.ts'
 import { bytesOf, type Key, type Part, readKeys, readPages } from './read.ts'
 import { type Migration, type Pair, shownKey } from './server.ts'
@@ -16,24 +17,30 @@ const CREATE_RESIDENT = 'return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))'
 /** The most strings in a request with several rows. It must stay below the few thousand that Lua can unpack. */
 const REQUEST_STRINGS = 1_000
 
-/** Copies from the marker's position on, and returns the number of keys. */
-export async function copy(migration: Migration, marker: Marker, onProgress: (keys: number) => void): Promise<number> {
+/** Copies from the marker's position on, and returns the number of keys. `isEmpty`: the destination has no selected key. */
+export async function copy(
+  migration: Migration,
+  marker: Marker,
+  isEmpty: boolean,
+  onProgress: (keys: number) => void,
+): Promise<number> {
   const { next } = marker
   let copied = 0
   if (next === null) return copied
   await writeMarker(migration, marker)
   for (const pair of migration.pairs.filter(({ from }) => from.number >= next.database)) {
     const { from } = pair
-    for await (const { keys, cursor } of from.scan(
-      migration.match,
-      from.number === next.database ? next.cursor : '0',
-    )) {
-      if (keys.length === 0) continue
-      await retrying(() => readKeys(from, keys, (key) => copyKey(pair, key)))
-      await writeMarker(migration, { ...marker, next: { database: from.number + Number(cursor === '0'), cursor } })
-      copied += keys.length
-      onProgress(copied)
-    }
+    await forEachPage(
+      pair,
+      from.scan(migration.match, from.number === next.database ? next.cursor : '0'),
+      (own, keys) => retrying(() => readKeys(own.from, keys, (key) => copyKey(own, key, isEmpty))),
+      async ({ keys, cursor }) => {
+        if (keys.length === 0) return
+        await writeMarker(migration, { ...marker, next: { database: from.number + Number(cursor === '0'), cursor } })
+        copied += keys.length
+        onProgress(copied)
+      },
+    )
   }
   await writeMarker(migration, { ...marker, next: null })
   return copied
@@ -62,12 +69,14 @@ async function flush({ from, to }: Pair): Promise<void> {
   }
 }
 
-async function copyKey({ from, to }: Pair, key: Key): Promise<void> {
+async function copyKey({ from, to }: Pair, key: Key, isEmpty: boolean): Promise<void> {
   const { name, type, deadline, firstPage } = key
   const hasForm = to.server.isMeshmq && (type === 'list' || type === 'stream')
   const form = hasForm ? (await classify(from, key)).form : 'right'
+  // Only lists and streams change if they are written twice.
+  const mustDelete = !isEmpty || type === 'list' || type === 'stream'
   // Requests are held back until the next page or the end, so that a key with one page takes one round trip.
-  let requests: Request[] = [['DEL', name]]
+  let requests: Request[] = mustDelete ? [['DEL', name]] : []
   let needsScript = form === 'resident'
   const add = async (parts: readonly Part[]) => {
     for (const request of parts.flatMap((part) => requestsOf(key, form, part))) {

@@ -86,7 +86,9 @@ async function run(migration: Migration, options: MigrationOptions, report: Repo
     if (options.dryRun) return say(earlier ? 'the interrupted copy can resume' : 'the keys can be copied')
     if (options.replace) await clear(migration)
     if (earlier) await say('resuming an interrupted migration')
-    const copied = await withProgress('copying', keys, (onProgress) => copy(migration, marker, onProgress))
+    const copied = await withProgress('copying', keys, (onProgress) =>
+      copy(migration, marker, earlier === undefined, onProgress),
+    )
     report.copy = { keys: copied, resumed: earlier !== undefined }
     await say(`copied ${copied} keys`)
     for (const server of [source, destination]) await retrying(() => server.refresh())

@@ -12,7 +12,7 @@ export class Server {
   readonly endpoint: Endpoint
   /** The fields of INFO, as of the last `refresh`. */
   info: Readonly<Record<string, string | undefined>> = {}
-  readonly #databases = new Map<number, Database>()
+  readonly #databases = new Map<string, Database>()
 
   constructor(endpoint: Endpoint) {
     this.endpoint = endpoint
@@ -63,9 +63,10 @@ export class Server {
     return this.database(this.endpoint.database ?? 0).connection
   }
 
-  database(number: number): Database {
-    const database = this.#databases.get(number) ?? new Database(this, number)
-    this.#databases.set(number, database)
+  /** Each `lane` has a connection of its own. */
+  database(number: number, lane = 0): Database {
+    const database = this.#databases.get(`${number} ${lane}`) ?? new Database(this, number)
+    this.#databases.set(`${number} ${lane}`, database)
     return database
   }
 

@@ -1,6 +1,7 @@
 /** Compares the selected keys of both sides: their types, lengths, TTLs and digests. */
 import { hash } from 'node:crypto'
 import { allOf, Refusal, retrying } from './connection.ts'
+import { forEachPage } from './lanes.ts'
 import { deadlineOf, type Key, type Part, readKeys, readPages } from './read.ts'
 import { type Database, type Migration, type Pair, type Server, shownKey } from './server.ts'
 
@@ -54,13 +55,13 @@ export async function verify(
     }
   }
   for (const pair of pairs) {
-    for await (const { keys } of pair.from.scan(match)) {
-      await compareAll(pair, keys)
+    await forEachPage(pair, pair.from.scan(match), compareAll, ({ keys }) => {
       result.keys += keys.length
       onProgress(result.keys)
-    }
-    for await (const { keys } of pair.to.scan(match))
-      await compareAll(pair, await retrying(() => missing(pair.from, keys)))
+    })
+    const compareMissing = async (own: Pair, keys: readonly Buffer[]) =>
+      compareAll(own, await retrying(() => missing(own.from, keys)))
+    await forEachPage(pair, pair.to.scan(match), compareMissing, () => {})
   }
   return result
 }
