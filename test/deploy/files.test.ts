@@ -20,7 +20,10 @@ const root = path.resolve(import.meta.dirname, '../..')
 const read = (file: string) => readFileSync(path.join(root, 'deploy', file), 'utf8')
 
 /** The files use the usual port of every protocol that a node has. */
-const adapterPorts = Object.entries(adapters).map(([name, { defaultPort }]) => ({ name, port: defaultPort }))
+/** The sentinel port is off by default, and is not behind the load balancer. */
+const adapterPorts = Object.entries(adapters)
+  .filter(([name]) => name !== 'redisSentinel')
+  .map(([name, { defaultPort }]) => ({ name, port: defaultPort }))
 
 /** Checks that the node serves every protocol to other machines, and tells Kafka's clients this host. */
 function expectAllAdapters(config: NodeConfig, advertisedHost: string): void {
