@@ -1,6 +1,7 @@
 /** Links that were set up by the manual of release 0.4.0 keep copying. */
 import { expect, it } from 'vitest'
 import { Client } from '../../client/client.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { LINKS_STORE } from '../../wire/model/links/link.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -35,7 +36,7 @@ async function logIn({ mesh, client }: Cluster, user: string, rights: object): P
 
 async function allowUpgrade({ mesh }: Cluster): Promise<void> {
   await mesh.stopNode('n1')
-  await (await mesh.startNode('n1', { machineVersionMax: 7 })).ready()
+  await (await mesh.startNode('n1', { machineVersionMax: MACHINE_VERSION })).ready()
 }
 
 async function upgrade({ mesh }: Cluster): Promise<void> {
