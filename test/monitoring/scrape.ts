@@ -5,6 +5,7 @@ import path from 'node:path'
 import { expect } from 'vitest'
 import { runLink } from '../../client/index.ts'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
+import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -20,7 +21,7 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
 /** Starts two nodes with the features that have metrics only when they are used: a stream, a group, a bucket and a link. */
 export async function startMonitoredMesh() {
   const store = closeAfterTest(await MemoryObjectStore.start())
-  const mesh = closeAfterTest(await LoopbackMesh.start({ bucket: store.nodeOption(testFolder()) }, 2))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, bucket: store.nodeOption(testFolder()) }, 2))
   const client = await mesh.clientOf()
   await client.admin.setBucket('s3://meshmq')
   await client.stream('events').declare({ retention: 'forever', keys: true })
@@ -41,7 +42,7 @@ export async function startMonitoredMesh() {
   return { mesh, client }
 }
 
-/** Returns a scrape of the leader of such nodes. They also have a queue with a message, a dead letter and a quota. */
+/** Returns a scrape of the leader of such nodes. They also have a queue with a message, a dead letter, a quota and a failing script. */
 export async function scrapeNode(): Promise<string> {
   const { mesh, client } = await startMonitoredMesh()
   const jobs = client.queue('jobs')
@@ -50,6 +51,8 @@ export async function scrapeNode(): Promise<string> {
   const [message] = await jobs.receive()
   await message!.reject()
   await jobs.send('waits')
+  await client.admin.setLimit('redisScriptUnits', 100_000)
+  for (let i = 0; i < 2; i++) await expect(redisAt(mesh).eval('while true do end', 1, 'key')).rejects.toThrow('OOM')
   const leader = mesh.url(await mesh.leader())
   await client.admin.setUser('root', { password: 'root secret', rights: { admin: true }, quotas: { queues: 1 } })
   const headers = { authorization: `Basic ${btoa('root:root secret')}` }

@@ -1,5 +1,5 @@
 /** The backoff between long attempts, and long scripts through real nodes. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { type Ending, LongAttempts } from '../../../node/adapters/redis/execution/long-attempts.ts'
 import { runCli } from '../../cli/run-cli.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
@@ -97,6 +97,15 @@ it('WATCH and LREM work on a quiet cluster after a long script', async () => {
   await redis.rpush(key, 'a', 'b')
   await redis.eval(COSTLY, 1, newKey())
   expect([await redis.watch(key), await redis.lrem(key, 1, 'a')]).toEqual(['OK', 1])
+})
+
+it('A long script that ends with an error of its own waits before its retry', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const endings = vi.spyOn(LongAttempts.prototype, 'run')
+  onTestFinished(() => endings.mockRestore())
+  expect(await errorOf(redis.eval("for i = 1, 6000000 do end error('bad record')", 1, key))).toContain('bad record')
+  const [[, , , , endingOf]] = endings.mock.calls as unknown as [Parameters<LongAttempts['run']>]
+  expect(endingOf(await endings.mock.results[0]!.value)).toBe('unfinished')
 })
 
 it('The retries of a failing script leave the budget of requests to others', async () => {

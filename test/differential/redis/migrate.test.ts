@@ -183,6 +183,12 @@ it('stops at a full destination, and resumes when it has room', async () => {
   expect(await migrate(mesh, old)).toMatchObject({ code: 0, stdout: expect.stringContaining('verified 300 keys') })
 })
 
+it('refuses a replica that has lost its master as the source', async () => {
+  const [old, mesh, [unused]] = [await realRedis(), await meshmq(), await freePorts(1)]
+  await send(old, 'SET outdated 1', `REPLICAOF 127.0.0.1 ${unused}`)
+  expect(await migrate(old, mesh)).toMatchObject({ code: 1, stderr: expect.stringContaining('has lost its master') })
+})
+
 it('works with TLS and a user who may only read, and explains failed logins', async () => {
   const [{ cert, key, ca }, [port, unused]] = [await authority.sign(), await freePorts(2)]
   const tls = ['--tls-port', `${port}`, '--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca]
