@@ -204,7 +204,10 @@ export class AmqpConnection {
   #startHeartbeats(intervalMs: number): void {
     const stream = this.#stream
     this.#heartbeats = new Heartbeats(this.#options.clock, intervalMs, {
-      beat: () => stream.heartbeat(),
+      beat: () => {
+        // amqplib fails at a heartbeat during the handshake, which a long Redis script may interrupt.
+        if (this.#agreement !== undefined) stream.heartbeat()
+      },
       timedOut: () => {
         this.#options.logger.warn('an AMQP client sent no heartbeats', { intervalMs })
         stream.terminate()

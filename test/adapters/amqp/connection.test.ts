@@ -339,6 +339,23 @@ describe('heartbeats', () => {
     expect(client.isClosed).toBe(false)
   })
 
+  it('are sent early before a stall, but not during the handshake', async () => {
+    const client = closeAfterTest(new RawClient(port))
+    client.socket.write(header)
+    await client.next('connection.start')
+    const login = { mechanism: 'PLAIN', response: Buffer.from('\0guest\0guest'), locale: 'en_US' }
+    client.send(0, { name: 'connection.start-ok', clientProperties: {}, ...login })
+    await client.next('connection.tune')
+    client.send(0, { name: 'connection.tune-ok', channelMax: 0, frameMax: 0, heartbeat: 3_600 })
+    await eventually(() => accepted.bytesRead === client.socket.bytesWritten)
+    connections.at(-1)!.sendHeartbeat()
+    client.send(0, { name: 'connection.open', virtualHost: '/' })
+    await client.next('connection.open-ok')
+    expect(client.heartbeats).toBe(0)
+    connections.at(-1)!.sendHeartbeat()
+    await eventually(() => client.heartbeats > 0)
+  })
+
   it('a frame that arrives byte by byte counts as activity', async () => {
     const client = await open({ heartbeat: 1 })
     await client.openChannel(1)
