@@ -2,6 +2,7 @@
  * A connection to one database of a Redis or of meshmq. Concurrent calls are pipelined. A lost connection fails its
  * calls instead of sending them again, since a repeated push would duplicate elements. The next call reconnects.
  */
+import { isAscii } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { errorText } from '../../../wire/error-text.ts'
@@ -15,6 +16,8 @@ export type Argument = string | number | Buffer
 const SILENCE_MS_MAX = 30_000
 /** How long `retrying` waits in all, which is enough for an election or the restart of a node. */
 const RETRY_MS_MAX = 60_000
+
+const TEXT_BYTES_MAX = 1024
 
 const codes: readonly (readonly [reply: RegExp, code: ErrorCode])[] = [
   [/^(NOAUTH|WRONGPASS|ERR AUTH|ERR invalid password)/, 'Unauthorized'],
@@ -106,7 +109,7 @@ export class Connection {
       stream.cork()
       process.nextTick(() => stream.uncork())
     }
-    return client.callBuffer(command, args).catch((error) => {
+    return client.callBuffer(command, args.map(asText)).catch((error) => {
       if (error.name !== 'ReplyError' && this.#client === client) this.#isOpen = false
       throw this.#errorOf(command, error, args.find(Buffer.isBuffer))
     }) as Promise<Reply>
@@ -118,6 +121,12 @@ export class Connection {
     const cause = errorText(this.#socketError ?? error).slice(0, 200)
     return new MeshError('Connection', `no connection to ${this.endpoint.label}: ${cause}`)
   }
+}
+
+/** ioredis encodes a command much faster if it has no buffers. */
+function asText(argument: Argument): Argument {
+  const isText = Buffer.isBuffer(argument) && argument.length <= TEXT_BYTES_MAX && isAscii(argument)
+  return isText ? argument.toString('latin1') : argument
 }
 
 /** Like `Promise.all`, but rejects only when nothing is in flight any more, so that a retry cannot overtake a write. */

@@ -1,5 +1,4 @@
 /** Compares the selected keys of both sides: their types, lengths, TTLs and digests. */
-import { hash } from 'node:crypto'
 import { allOf, Refusal, retrying } from './connection.ts'
 import { forEachPage } from './lanes.ts'
 import { deadlineOf, type Key, type Part, readKeys, readPages } from './read.ts'
@@ -125,13 +124,7 @@ async function summarize(
 
 function addPart(summary: Summary, part: Part): void {
   const add = (...values: (Buffer | string | number)[]) => {
-    let framed = ''
-    for (const value of values) {
-      const text = Buffer.isBuffer(value) ? value.toString('latin1') : String(value)
-      framed += `${text.length}:${text}`
-    }
-    const digest = Number.parseInt(hash('sha256', framed).slice(0, 12), 16)
-    summary.digest = (summary.digest + digest) % DIGEST_MODULUS
+    summary.digest = (summary.digest + digestOf(values)) % DIGEST_MODULUS
   }
   if (part.kind === 'lastId') add(part.kind, part.id)
   else if (part.kind === 'group') {
@@ -152,6 +145,23 @@ function addPart(summary: Summary, part: Part): void {
       summary.length++
     }
   }
+}
+
+/** A hash of 48 bits, with MurmurHash3's constants. A call of `node:crypto` for each row was a tenth of a migration's time. */
+function digestOf(values: readonly (Buffer | string | number)[]): number {
+  let [low, high] = [0x9e3779b9, 0x7f4a7c15]
+  for (const value of values) {
+    const bytes = Buffer.isBuffer(value) ? value : Buffer.from(String(value))
+    // The length comes first, and separates the values.
+    for (let i = -1; i < bytes.length; i++) {
+      const next = i < 0 ? bytes.length : bytes[i]!
+      low = Math.imul(low ^ next, 0x85ebca6b)
+      low ^= low >>> 15
+      high = Math.imul(high ^ low, 0xc2b2ae35)
+      high ^= high >>> 13
+    }
+  }
+  return (high >>> 0) * 2 ** 16 + (low >>> 16)
 }
 
 function differenceOf(source: Summary, copy: Summary): string | undefined {
