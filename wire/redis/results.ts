@@ -193,7 +193,7 @@ export type Need = { readonly name: string; readonly streamId: number } & (
  * - `unmet`: the condition with this index does not hold.
  * - `needs`: the adapter must first look up entry ids in stream segments.
  * - `unloaded`: the adapter must first read other pending entries.
- * - `resident`: this key must be used as an in-memory key.
+ * - `resident`: this key must be used as an in-memory key. The transaction probably needs the keys in `others` next.
  * - `frozen`: this key is being converted to an in-memory key.
  * - `long`: the transaction has exceeded the budget of a short attempt, and needs a long one.
  * - `code`: an error occurred.
@@ -202,7 +202,7 @@ export type Stop =
   | { readonly unmet: number }
   | { readonly needs: readonly Need[] }
   | { readonly unloaded: true }
-  | { readonly resident: string }
+  | { readonly resident: string; readonly others?: readonly string[] }
   | { readonly frozen: string }
   | { readonly long: true }
   | { readonly code: ErrorCode; readonly message: string; readonly values?: CommandResults['values'] }

@@ -343,6 +343,8 @@ const firstVersions = {
    * the sizes of their heaps, from which its memory is derived.
    */
   hasLongAttempts: 8,
+  /** A Redis transaction that needs a key from disk runs on for a while, to name the other keys that it probably needs. */
+  looksAhead: 8,
   /** The error of a Redis command for a limit or a difference from Redis begins with REFUSED, and no longer with ERR. */
   marksRefusals: 8,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */

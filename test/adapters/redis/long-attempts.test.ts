@@ -1,6 +1,6 @@
 /** The backoff between long attempts, and long scripts through real nodes. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { type Ending, LongAttempts } from '../../../node/adapters/redis/execution/long-attempts.ts'
+import { type AttemptResult, LongAttempts } from '../../../node/adapters/redis/execution/long-attempts.ts'
 import { runCli } from '../../cli/run-cli.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { get } from '../../support/admin.ts'
@@ -19,13 +19,13 @@ function backoffScene() {
   const redis = { longAttemptLimits: { totalUnits: 1e9, bytes: 1, stallMsMax: 0 } }
   const attempts = new LongAttempts(redis, { now: () => nowMs, setTimer, defer: queueMicrotask })
   /** Resolves with the kind of the attempt, and the seconds that it has waited. */
-  const run = async (user: string, key: string, seconds: number, ending: Ending | Error) => {
+  const run = async (user: string, key: string, seconds: number, outcome: AttemptResult | Error) => {
     const [calledMs, got] = [nowMs, [] as unknown[]]
     const send = async (attempt: string) => {
       got.push(attempt, (nowMs - calledMs) / 1_000)
       nowMs += 1_000 * seconds
-      if (ending instanceof Error) throw ending
-      return ending
+      if (outcome instanceof Error) throw outcome
+      return outcome
     }
     await attempts.run(user, { script: 'sha', key }, new AbortController().signal, send, (each) => each).catch(() => {})
     return got
@@ -35,9 +35,9 @@ function backoffScene() {
 
 it.for(['failed', new Error('no outcome')] as const)(
   'After a long attempt has %s, its script backs off',
-  async (ending) => {
+  async (outcome) => {
     const { run, advance } = backoffScene()
-    expect(await run('ann', 'a', 1, ending)).toEqual(['long', 0])
+    expect(await run('ann', 'a', 1, outcome)).toEqual(['long', 0])
     expect([await run('bob', 'a', 0, 'applied'), await run('ann', 'b', 0, 'applied')]).toEqual([
       ['long', 0],
       ['reduced', 0],
@@ -62,7 +62,7 @@ it('A script with another key at each call backs off too, until the limit is rai
     ['reduced', 10],
   ])
   redis.longAttemptLimits = { ...redis.longAttemptLimits, totalUnits: 2e9 }
-  expect(await run('ann', 'a', 1, 'unfinished')).toEqual(['long', 0])
+  expect(await run('ann', 'a', 1, 'retryable')).toEqual(['long', 0])
   expect(await run('ann', 'a', 1, 'applied')).toEqual(['long', 2])
 })
 
@@ -104,8 +104,8 @@ it('A long script that ends with an error of its own waits before its retry', as
   const endings = vi.spyOn(LongAttempts.prototype, 'run')
   onTestFinished(() => endings.mockRestore())
   expect(await errorOf(redis.eval("for i = 1, 6000000 do end error('bad record')", 1, key))).toContain('bad record')
-  const [[, , , , endingOf]] = endings.mock.calls as unknown as [Parameters<LongAttempts['run']>]
-  expect(endingOf(await endings.mock.results[0]!.value)).toBe('unfinished')
+  const [[, , , , classify]] = endings.mock.calls as unknown as [Parameters<LongAttempts['run']>]
+  expect(classify(await endings.mock.results[0]!.value)).toBe('retryable')
 })
 
 it('The retries of a failing script leave the budget of requests to others', async () => {

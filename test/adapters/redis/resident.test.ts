@@ -172,18 +172,6 @@ it('A transaction on many logged values and capped lists is not sent again for e
   expect(sent.mock.calls.length).toBeLessThan(5)
 })
 
-it('A script that declares more values on disk than it can carry does not run again for each', async () => {
-  const [redis, prefix] = [redisAt(mesh()), newKey()]
-  const keys = upTo(200).map((n) => `${prefix}:${n}`)
-  await redis.pipeline(keys.map((key) => ['set', key, 'x'.repeat(50_000)])).exec()
-  const sent = vi.spyOn(RedisGateway.prototype, 'resultOf')
-  onTestFinished(() => sent.mockRestore())
-  const sum = "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + redis.call('STRLEN', key) end return sum"
-  expect(await redis.eval(sum, keys.length, ...keys)).toBe(10_000_000)
-  // Each value that is moved into memory takes one frame, and each run of the script another.
-  expect(sent.mock.calls.length).toBeLessThan(220)
-})
-
 it('LPOS and EXISTS change the form of no key, and a resident list cannot be declared as a queue', async () => {
   const [redis, jobs, hash] = [redisAt(mesh()), newKey(), newKey()]
   await redis

@@ -11,25 +11,25 @@ import type { RedisServices } from '../../shared/redis.ts'
 import { KeyLocks } from './key-locks.ts'
 
 /** After its failure, a script gets only reduced attempts for this long. The time doubles with each further failure. */
-const WITHHELD_MS = 60_000
-const WITHHELD_MS_MAX = 3_600_000
+const REDUCED_MS = 60_000
+const REDUCED_MS_MAX = 3_600_000
 /** A failed attempt is followed by this many times its duration without a similar one. */
 const BACKOFF_FACTOR = 10
 /** The longest that a failure delays the next attempt. */
 const DELAY_MS_MAX = 20_000
-/** An unfinished attempt is repeated after this many times its duration. */
-const UNFINISHED_FACTOR = 2
+/** A retryable attempt is repeated after this many times its duration. */
+const RETRY_FACTOR = 2
 const BACKOFFS_MAX = 1_000
 
-/** `unfinished`: the attempt has stopped at a key on disk or at an error of the script, and will probably be repeated. */
-export type Ending = 'applied' | 'failed' | 'unfinished'
+/** `retryable`: the attempt has stopped at a key on disk or at an error of the script, and will probably be repeated. */
+export type AttemptResult = 'applied' | 'failed' | 'retryable'
 
 /** The state of one user, or of one user's script with one first key. */
 interface Backoff {
   /** The number of failed long attempts. */
   failures: number
   /** Until this time, attempts are reduced. */
-  withheldUntilMs: number
+  reducedUntilMs: number
   /** No attempt begins before this time. */
   delayedUntilMs: number
   /** The limits at the last failure. Once the cluster has higher ones, the backoff ends. */
@@ -56,7 +56,7 @@ export class LongAttempts {
     { script, key }: ScriptIdentity,
     signal: AbortSignal,
     send: (attempt: Attempt) => Promise<Result>,
-    endingOf: (result: Result) => Ending,
+    classify: (result: Result) => AttemptResult,
   ): Promise<Result> {
     const ids = [`script ${script} ${key} ${user}`, `user ${user}`] as const
     const releases: (() => void)[] = []
@@ -68,15 +68,15 @@ export class LongAttempts {
       }
       releases.push(await this.#locks.acquire('node'))
       const startMs = this.#clock.now()
-      const isWithheld = (id: string) => (this.#backoffOf(id)?.withheldUntilMs ?? 0) > startMs
-      const attempt = ids.some(isWithheld) ? 'reduced' : 'long'
-      let ending: Ending = 'failed'
+      const isReduced = (id: string) => (this.#backoffOf(id)?.reducedUntilMs ?? 0) > startMs
+      const attempt = ids.some(isReduced) ? 'reduced' : 'long'
+      let outcome: AttemptResult = 'failed'
       try {
         const result = await send(attempt)
-        ending = endingOf(result)
+        outcome = classify(result)
         return result
       } finally {
-        this.#record(ids, attempt, ending, startMs)
+        this.#record(ids, attempt, outcome, startMs)
       }
     } finally {
       for (const release of releases) release()
@@ -93,23 +93,25 @@ export class LongAttempts {
     }
   }
 
-  #record([scriptId, userId]: readonly [string, string], attempt: Attempt, ending: Ending, startMs: number): void {
-    if (ending === 'applied') {
+  #record(
+    [scriptId, userId]: readonly [string, string],
+    attempt: Attempt,
+    outcome: AttemptResult,
+    startMs: number,
+  ): void {
+    if (outcome === 'applied') {
       if (attempt === 'long') this.#backoffs.delete(scriptId)
       return
     }
     const nowMs = this.#clock.now()
     const after = (factor: number) => nowMs + factor * (nowMs - startMs)
-    const delayedUntilMs = Math.min(
-      nowMs + DELAY_MS_MAX,
-      after(ending === 'failed' ? BACKOFF_FACTOR : UNFINISHED_FACTOR),
-    )
+    const delayedUntilMs = Math.min(nowMs + DELAY_MS_MAX, after(outcome === 'failed' ? BACKOFF_FACTOR : RETRY_FACTOR))
     const script = this.#touch(scriptId)
     script.delayedUntilMs = delayedUntilMs
-    if (ending === 'unfinished') return
+    if (outcome === 'retryable') return
     if (attempt === 'long') {
-      script.withheldUntilMs = nowMs + Math.min(WITHHELD_MS_MAX, WITHHELD_MS * 2 ** script.failures++)
-      this.#touch(userId).withheldUntilMs = Math.min(nowMs + WITHHELD_MS_MAX, after(BACKOFF_FACTOR))
+      script.reducedUntilMs = nowMs + Math.min(REDUCED_MS_MAX, REDUCED_MS * 2 ** script.failures++)
+      this.#touch(userId).reducedUntilMs = Math.min(nowMs + REDUCED_MS_MAX, after(BACKOFF_FACTOR))
     } else if (script.failures === 0) {
       // The failing script may have another key or source each time, so the user's other attempts wait too.
       this.#touch(userId).delayedUntilMs = delayedUntilMs
@@ -123,7 +125,7 @@ export class LongAttempts {
 
   /** Returns the backoff for changing it. Those that were changed least recently are dropped first. */
   #touch(id: string): Backoff {
-    const known = this.#backoffOf(id) ?? { failures: 0, withheldUntilMs: 0, delayedUntilMs: 0 }
+    const known = this.#backoffOf(id) ?? { failures: 0, reducedUntilMs: 0, delayedUntilMs: 0 }
     const backoff = { ...known, limits: this.#redis.longAttemptLimits }
     this.#backoffs.delete(id)
     this.#backoffs.set(id, backoff)

@@ -3,7 +3,7 @@
  * majority, so during an outage it may commit long after its client has given up.
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { systemClock } from '../../../base/clock.ts'
+import { pause, systemClock } from '../../../base/clock.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
 import { Aggregate, ErrorReply, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
@@ -40,7 +40,7 @@ export async function awaitLatePops(connection: Connection, error: Error, hasRes
   const { host, stopping } = connection.services
   if (!hasResult()) connection.hangUp(error.message)
   for (let polls = 0; !hasResult() && !stopping.aborted && polls < READY_POLLS; ) {
-    await new Promise<void>((resolve) => systemClock.setTimer(POLL_MS, resolve))
+    await pause(systemClock, POLL_MS, stopping)
     polls = host.cluster.isReady ? polls + 1 : 0
   }
   return hasResult()

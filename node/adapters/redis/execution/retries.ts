@@ -6,17 +6,17 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
-import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import { ErrorReply, Latin1Reply } from '../../../keyspace/base/replies.ts'
 import { identityOf, type ScriptIdentity } from '../../../keyspace/script-identity.ts'
 import type { Connection, Plan, Request } from '../command.ts'
 import { planRange } from '../commands/stream-reads.ts'
-import { Conversions } from '../resident/conversions.ts'
+import { Conversions, type MissingKey } from '../resident/conversions.ts'
 import { attempt, type Outcome } from './attempt.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
-import type { Ending } from './long-attempts.ts'
+import type { AttemptResult } from './long-attempts.ts'
 import { Dependency, Planner, type Step } from './planner.ts'
 import { BecameResident, Reads } from './reads.ts'
 
@@ -33,8 +33,8 @@ type Reason =
   | { readonly type: 'rejectedTogether' }
   /** Another client has changed a key on which the plan relies. */
   | { readonly type: 'conflict'; readonly step: Step; readonly condition: Condition }
-  /** A key must be used as an in-memory key. `transaction` is missing if that was found during planning. */
-  | { readonly type: 'resident'; readonly name: string; readonly transaction?: RedisTransaction | undefined }
+  /** A key must be used as an in-memory key. */
+  | ({ readonly type: 'resident' } & MissingKey)
   /** A command of an EXEC needs the result of an earlier one on the same key. */
   | { readonly type: 'dependency'; readonly name: string }
   /** A key is being moved into memory. */
@@ -105,7 +105,7 @@ export class Retries {
     const { host, longAttempts } = this.#connection.services
     // A backoff must not keep other clients waiting for room. Only one long attempt is planned and sent at a time.
     this.#connection.releaseBudgets()
-    return longAttempts.run(host.userOf(this.#raw.session) ?? '', this.#long, this.#signal, send, endingOf)
+    return longAttempts.run(host.userOf(this.#raw.session) ?? '', this.#long, this.#signal, send, attemptResultOf)
   }
 
   #reasonOf({ applied, stopped, stop }: Outcome): Reason | undefined {
@@ -113,7 +113,8 @@ export class Retries {
     if (stop === undefined) return { type: stopped === undefined ? 'rejectedTogether' : 'entryFull' }
     if ('long' in stop) return { type: 'long', step: stopped! }
     if ('frozen' in stop) return { type: 'frozen', name: stop.frozen }
-    if ('resident' in stop) return { type: 'resident', name: stop.resident, transaction: stopped?.transaction }
+    if ('resident' in stop)
+      return { type: 'resident', name: stop.resident, others: stop.others, transaction: stopped?.transaction }
     const isWatched = stop.unmet < (this.#watched?.length ?? 0)
     return isWatched ? undefined : { type: 'conflict', step: stopped!, condition: stopped!.conditions[stop.unmet]! }
   }
@@ -135,7 +136,7 @@ export class Retries {
       case 'conflict':
         return this.#afterConflict(reason.step, reason.condition, plan)
       case 'resident':
-        return this.#provide(reason.name, reason.transaction, plan)
+        return this.#provide(reason, plan)
       case 'dependency':
         this.#sendAlone()
         return outcomeOf(this.#converter.force(reason.name))
@@ -155,10 +156,10 @@ export class Retries {
     if (this.#watched === undefined) this.#requests = this.#requests.slice(0, 1)
   }
 
-  #provide(name: string, transaction: RedisTransaction | undefined, plan: Planner): Preparation {
+  #provide(key: MissingKey, plan: Planner): Preparation {
     // The later requests probably need the same value from the log, so they stay, and the value is sent with each.
-    if (this.#connection.services.host.redis.formOf(name) !== 'logged') this.#sendAlone()
-    return outcomeOf(this.#converter.provide(name, transaction, plan.router.isStale))
+    if (this.#connection.services.host.redis.formOf(key.name) !== 'logged') this.#sendAlone()
+    return outcomeOf(this.#converter.provide(key, plan.router.isStale))
   }
 
   /** A write takes the key's lock, so that the retries of this node's connections do not keep defeating each other. */
@@ -172,7 +173,12 @@ export class Retries {
 
   get #converter(): Conversions {
     this.#conversions ??= new Conversions(this.#connection, this.#reads, {
-      send: (transaction) => sendPipeline(this.#connection.services.host.redis, this.#raw, [transaction]),
+      send: (contents) =>
+        sendPipeline(
+          this.#connection.services.host.redis,
+          this.#raw,
+          contents.map((content) => ({ operations: [], contents: [content] })),
+        ),
       entriesAfter: (name, id) => this.#entriesAfter(name, id),
     })
     return this.#conversions
@@ -204,11 +210,11 @@ function isErrorReply(reply: unknown): boolean {
   return (reply instanceof Latin1Reply ? reply.reply : reply) instanceof ErrorReply
 }
 
-function endingOf({ applied: [step], stop }: Outcome): Ending {
-  if (step === undefined) return stop instanceof ErrorReply ? 'failed' : 'unfinished'
+function attemptResultOf({ applied: [step], stop }: Outcome): AttemptResult {
+  if (step === undefined) return stop instanceof ErrorReply ? 'failed' : 'retryable'
   const { rejection, replies = [] } = step.commandResults ?? {}
   if (rejection !== undefined) return 'failed'
-  return replies.some(isErrorReply) ? 'unfinished' : 'applied'
+  return replies.some(isErrorReply) ? 'retryable' : 'applied'
 }
 
 /** Returns the error reply for a rejection. Any other error is thrown again, and closes the connection. */

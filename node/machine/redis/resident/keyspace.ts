@@ -36,6 +36,7 @@ import { objectAt } from '../rules/key-names.ts'
 import type { Budget } from './budgets.ts'
 import { checkedName, type Draft, Drafts, Interruption, isPresent, sizeOf } from './drafts.ts'
 import { keyCount, namesWithPrefix, scanKeys } from './key-scan.ts'
+import { LookAhead } from './look-ahead.ts'
 import { hashReply } from './script-digest.ts'
 import { SCRIPT_KEPT_MS, type StoredScript } from './script-store.ts'
 import { residentOf } from './state.ts'
@@ -83,6 +84,8 @@ export class TransactionKeyspace implements Keyspace {
   #script: StoredScript | undefined
   /** A hash of the write commands that the transaction's scripts have called. */
   #writesHash = 0
+  /** Is set when the transaction has met a key that is not in memory, and so will be undone. */
+  #lookAhead: LookAhead | undefined
   #lastKey: string | undefined
   #lastName = ''
 
@@ -117,6 +120,11 @@ export class TransactionKeyspace implements Keyspace {
 
   get scriptBytes(): number {
     return this.#budget.bytes
+  }
+
+  /** The keys that the adapter must supply before it retries the transaction. Only the first one is certain. */
+  get missing(): ReadonlySet<string> | undefined {
+    return this.#lookAhead?.missing
   }
 
   /** Prepares for several transactions (batch.ts). */
@@ -171,7 +179,8 @@ export class TransactionKeyspace implements Keyspace {
     return reply
   }
 
-  #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean): Reply {
+  #execute(command: KeyspaceCommand, args: readonly string[], isResp3: boolean, isRepeated = false): Reply {
+    if (this.#lookAhead !== undefined && this.units > this.#lookAhead.endUnits) throw new Interruption()
     let bytes = 0
     for (let i = 0; i < args.length; i++) bytes += args[i]!.length
     if (command.writes) this.#writtenBytes += bytes
@@ -186,8 +195,31 @@ export class TransactionKeyspace implements Keyspace {
     } catch (thrown) {
       if (thrown instanceof Refusal && !this.#state.rules.marksRefusals) return error(thrown.text.replace(/^\w+ /, ''))
       if (thrown instanceof ErrorReply) return thrown
-      throw thrown
+      const stop = thrown instanceof Interruption ? thrown.stop : undefined
+      if (stop === undefined || !('resident' in stop) || !this.#lookPast(stop.resident, command, args) || isRepeated)
+        throw thrown
+      return this.#execute(command, args, isResp3, true)
     }
+  }
+
+  /** Gives placeholders to the key that has stopped a command, and to its other keys on disk. Returns false to end the run. */
+  #lookPast(name: string, command: KeyspaceCommand, args: readonly string[]): boolean {
+    if (this.#isBatch || !this.#state.rules.looksAhead) return false
+    this.#lookAhead ??= new LookAhead(this.drafts, this.units)
+    const stopped = this.drafts.byName.get(name)
+    if (this.#lookAhead.missing.has(name)) return false
+    if (stopped === undefined) {
+      // The transaction's operations use this key.
+      this.#lookAhead.missing.add(name)
+      return false
+    }
+    const form = stopped.logged ?? command.family ?? 'list'
+    this.#lookAhead.replace(stopped, form)
+    for (const key of keysOf(command, args)) {
+      const draft = this.#draftOf(key)
+      if (draft.logged === form) this.#lookAhead.replace(draft, form)
+    }
+    return true
   }
 
   #chargeFor(reply: Reply): void {
@@ -256,7 +288,7 @@ export class TransactionKeyspace implements Keyspace {
 
   lengthOf(key: string, type: 'list' | 'stream'): number {
     const { name, logged, row, value } = this.#draftOf(key)
-    if (value !== undefined || row !== undefined) return this.read(key, type)?.size ?? 0
+    if (value !== undefined || row !== undefined || this.missing?.has(name)) return this.read(key, type)?.size ?? 0
     if (logged !== undefined && logged !== type) throw wrongType
     const described = describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
     return (described.shadowed ?? described).length
@@ -418,7 +450,7 @@ export class TransactionKeyspace implements Keyspace {
 
   storeScript(sha: string, source: string): boolean {
     if (this.script(sha) !== undefined) return true
-    if (this.#isReplica || this.#isBatch) throw new Interruption()
+    if (this.#isReplica || this.#isBatch || this.#lookAhead !== undefined) throw new Interruption()
     const { scripts } = residentOf(this.#state)
     this.meter.charge(STEP_UNITS * scripts.bySha.size)
     this.#script = { sha, source, user: this.#session.user, usedMs: this.#state.timeMs, calls: 0, units: 0 }
@@ -427,6 +459,7 @@ export class TransactionKeyspace implements Keyspace {
 
   flushScripts(): void {
     this.#require('manage')
+    if (this.#lookAhead !== undefined) throw new Interruption()
     residentOf(this.#state).scripts.bySha.clear()
   }
 

@@ -94,10 +94,17 @@ function remedyFor(
   return `${split}, or ${state.memory.isRaised ? 'end the memory alarm' : 'give the nodes larger heaps'}`
 }
 
-export function runCommands(
-  keyspace: TransactionKeyspace,
-  { commands = [] }: RedisTransaction,
-): CommandResults | Interruption | OverBudget {
+type Outcome = CommandResults | Interruption | OverBudget
+
+export function runCommands(keyspace: TransactionKeyspace, transaction: RedisTransaction): Outcome {
+  const outcome = outcomeOf(keyspace, transaction)
+  if (keyspace.missing === undefined) return outcome
+  // The commands have used placeholders, so neither their results nor their errors count.
+  const [resident, ...others] = keyspace.missing
+  return new Interruption({ resident: resident!, ...(others.length > 0 && { others }) })
+}
+
+function outcomeOf(keyspace: TransactionKeyspace, { commands = [] }: RedisTransaction): Outcome {
   try {
     keyspace.published = undefined
     const replies = commands.map((command) => keyspace.run(command))
