@@ -6,7 +6,7 @@ import { GROUP } from '../../node/core/core.ts'
 import { Cluster, type ClusterSetup } from '../streams/support/cluster.ts'
 import { Random } from '../support/random.ts'
 import { collect, partsOf, restoreNodes } from '../system/operator/offline-tools.ts'
-import { TestHeap } from './test-heap.ts'
+import { MIB, TestHeap } from './test-heap.ts'
 
 async function start(setup: ClusterSetup = {}) {
   const cluster = await Cluster.start({ ...setup, prepare: (node) => Object.assign(node, { heap: new TestHeap() }) })
@@ -84,6 +84,24 @@ it('The alarm of a node ends when it starts with a larger heap, and when it is r
   await cluster.until(() => cluster.leader.core!.replica.machine.memory.level === 'none')
   // The failure detector would take longer, and knows only the members in its configuration.
   expect(cluster.scheduler.now() - sinceMs).toBeLessThan(1_500)
+})
+
+it("A learner's heap limits long scripts too, until it is removed", async () => {
+  const { cluster } = await start({ nodes: 1 })
+  const [voter, learner] = [cluster.leader, cluster.addNode()]
+  learner.heap = new TestHeap(80 * MIB)
+  voter.crash()
+  await cluster.restart([voter])
+  learner.start()
+  await cluster.pass(1_000)
+  await cluster.operate({ what: 'add', id: learner.id, promote: false, timeoutMs: 30_000 })
+  const reported = async () => {
+    await cluster.pass(5_000)
+    return voter.core!.replica.machine.memory.heapBytesOf(learner.id)
+  }
+  expect(await reported()).toBe(80 * MIB)
+  await cluster.operate({ what: 'remove', id: learner.id, timeoutMs: 30_000 })
+  expect(await reported()).toBe(0)
 })
 
 it("A follower without room for the leader's state beside its own stays up, and catches up after a purge", async () => {

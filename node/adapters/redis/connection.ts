@@ -24,7 +24,7 @@ import { execAbort } from './execution/answers.ts'
 import { Executor } from './execution/executor.ts'
 import { UnknownOutcome } from './execution/frames.ts'
 import type { SharedListener } from './execution/shared-pipelines.ts'
-import { ConnectionLogin, HTTP_WORDS } from './login.ts'
+import { ConnectionLogin, HTTP_WORDS, KEEP_ALIVE_MS } from './login.ts'
 import { type Denial, denialOf } from './permissions.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
 import { RequestQueue } from './request-queue.ts'
@@ -50,7 +50,6 @@ const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
  * side right after its last request. A client that does so this much later no longer waits for replies.
  */
 const GIVE_UP_MS = 250
-const KEEP_ALIVE_MS = 300_000
 
 export class RedisConnection implements Connection {
   readonly services: Services
@@ -335,11 +334,7 @@ export class RedisConnection implements Connection {
     const nowMs = systemClock.now()
     const ms = (nowMs - this.details.activeMs - this.#blockedMs) / count
     this.#blockedMs = 0
-    for (let left = count; left > 0; left--) {
-      this.services.statistics.countRequest(this.#requests.first!, ms, nowMs)
-      this.#requests.remove(1)
-    }
-    if (count === 0) this.#requests.remove(0)
+    this.#requests.remove(count, (request) => this.services.statistics.countRequest(request, ms, nowMs))
   }
 
   #guarded(step: () => void): void {

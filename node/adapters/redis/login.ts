@@ -26,6 +26,8 @@ const STOPPING: readonly ErrorCode[] = ['Closed', 'Draining', 'Connection', 'Ses
  * otherwise run as Redis inline commands.
  */
 export const HTTP_WORDS = new Set(['POST', 'HOST:'])
+/** The default of Redis's `tcp-keepalive`. */
+export const KEEP_ALIVE_MS = 300_000
 
 export class ConnectionLogin {
   readonly #host: AdapterHost

@@ -107,8 +107,12 @@ export class RequestQueue {
   }
 
   /** Removes the requests that have run, and frees their share of the node's budget. */
-  remove(count: number): void {
-    for (let i = 0; i < count; i++) this.#add(-sizeOf(this.#requests.shift()!))
+  remove(count: number, onRemoved?: (request: Request) => void): void {
+    for (let i = 0; i < count; i++) {
+      const request = this.#requests.shift()!
+      this.#add(-sizeOf(request))
+      onRemoved?.(request)
+    }
     this.#blankBytes = 0
     this.share.set(0)
   }

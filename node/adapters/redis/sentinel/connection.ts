@@ -12,13 +12,12 @@ import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replie
 import { FramedSocket } from '../../shared/framed-socket.ts'
 import { ProtocolError, RequestReader } from '../codec/reader.ts'
 import { ReplyWriter } from '../codec/writer.ts'
-import { ConnectionLogin, HTTP_WORDS } from '../login.ts'
+import { ConnectionLogin, HTTP_WORDS, KEEP_ALIVE_MS } from '../login.ts'
 import { runCommand, type SentinelClient, type SentinelServices } from './commands.ts'
 
 const REQUEST_BYTES_MAX = 4 * 1024
 /** A subscriber that leaves more than this unread is disconnected. */
 const UNSENT_BYTES_MAX = 256 * 1024
-const KEEP_ALIVE_MS = 300_000
 
 export class SentinelConnection implements SentinelClient {
   readonly services: SentinelServices
