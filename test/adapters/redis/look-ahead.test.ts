@@ -44,6 +44,16 @@ it.each(Object.entries(kinds))('A script that %s, with undeclared keys, runs few
   expect(await redis.get(prefix)).toBe('2')
 })
 
+it('A transaction that trims many queues converts them together', async () => {
+  const [redis, prefix] = [redisAt(mesh()), newKey()]
+  const keys = upTo(COUNT).map((n) => `${prefix}:${n}`)
+  await redis.pipeline(keys.map((key) => ['rpush', key, 'old', 'new'])).exec()
+  const attempts = countAttempts()
+  await redis.multi(keys.map((key) => ['ltrim', key, -1, -1])).exec()
+  expect(attempts()).toBeLessThan(20)
+  expect(await redis.lrange(keys.at(-1)!, 0, -1)).toEqual(['new'])
+})
+
 it('A read-only script gets more values than a frame can carry', async () => {
   const [redis, prefix] = [redisAt(mesh()), newKey()]
   const keys = upTo(400).map((n) => `${prefix}:${n}`)

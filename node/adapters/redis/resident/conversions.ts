@@ -119,6 +119,7 @@ export class Conversions {
   /** Supplies the queues that the commands certainly change, and as many of their values as are cheap to carry. */
   async #provideDeclared({ commands = [] }: RedisTransaction): Promise<void> {
     const { services, database } = this.#connection
+    const queues = new Set<string>()
     for (const { args } of commands) {
       const command = findCommand(args[0]!, services.host.publicFacts.version)!
       for (const key of keysOf(command, args)) {
@@ -126,11 +127,11 @@ export class Conversions {
         if (name === undefined || this.carried.has(name)) continue
         const form = this.#formOf(name)
         const isQueue = form === 'object' && this.#reads.describe(name).kind === 'list'
-        if (isQueue && command.family === 'list' && command.writes && hasOneListOrStream(command))
-          await this.#convertObject(name)
+        if (isQueue && command.family === 'list' && command.writes && hasOneListOrStream(command)) queues.add(name)
         else if (form === 'logged' && this.#carriedBytes < CARRIED_BYTES_MAX / 2) await this.#provideAll([name])
       }
     }
+    await this.#provideAll([...queues])
   }
 
   /** Carries or converts the keys. Small ones are converted together, in one log entry. */
