@@ -19,6 +19,7 @@ import {
 } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 import vm from 'node:vm'
 import { build } from 'esbuild'
 import ts from 'typescript'
@@ -65,6 +66,7 @@ try {
     ['TypeScript: module commonjs, as up to 5.9 by default', () => typeScript('tsconfig.commonjs.json')],
     ['the command: npx meshmq --version', command],
     ['the command: meshmq migrate, without ioredis', () => runInProject('migrate.mjs')],
+    ['npm install from the git URL builds the package', installFromGit],
     ['a browser bundle: no Node in it, no eval, the same exports', browser],
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw', () => succeed(tool('attw'), [tarball, '--no-emoji'], { timeoutMs: 600_000 })],
@@ -83,6 +85,16 @@ async function packAndInstall() {
   tarball = await packedTarball()
   await succeed('npm', ['install', '--no-audit', '--no-fund', tarball], { cwd: project })
   expect(!existsSync(path.join(project, 'node_modules/typescript')), 'a development dependency was installed')
+}
+
+/** This installs the last commit, without the changes in the working tree. */
+async function installFromGit() {
+  const cwd = path.join(scratch, 'from-git')
+  cpSync(path.join(root, 'test/packaging'), cwd, { recursive: true })
+  writeFileSync(path.join(cwd, 'package.json'), '{ "private": true, "type": "module" }\n')
+  const url = `git+${pathToFileURL(root)}`
+  await succeed('npm', ['install', '--no-audit', '--no-fund', url], { cwd, timeoutMs: 900_000 })
+  await runCleanly(process.execPath, ['use.mjs'], { cwd })
 }
 
 /** The tarball must hold compiled code, declarations and the manual with its examples, but no sources, tests or scripts. */
