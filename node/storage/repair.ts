@@ -76,7 +76,8 @@ const meanings = {
   store:
     'Accepting moves the store to a lost-* folder; where there are other voters, a start does so too. The next start takes the identity from the log, ' +
     'and the node is in doubt until the other voters have verified its log; checkpoints come from the leader. If the node is the only ' +
-    'voter, all that was in its checkpoint alone is lost for good. That includes offloaded segments: their objects stay in the bucket, ' +
+    'voter, all that was in its checkpoint alone is lost for good, and so is all after the first damage in its log, even if that damage ' +
+    'was accepted earlier. The loss includes offloaded segments: their objects stay in the bucket, ' +
     'but only a backup with --refer can make them readable again. If nothing is left, the whole directory is quarantined and the node starts empty.',
   checkpoint:
     'The node cannot start with this checkpoint. If a later release wrote it, start that release. Otherwise keep a copy of the ' +
