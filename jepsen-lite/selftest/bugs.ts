@@ -633,6 +633,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: false,
   },
   {
+    name: 'excuse of silence that confirms reads',
+    rule: 'a read waits for a majority, also while a long script excuses the silence of peers',
+    edits: [
+      {
+        file: 'raft/driver.js',
+        find: 'readIndex(timeoutMs) {',
+        replace: 'readIndex(timeoutMs) {\n        if (this.excusesSilence) return Promise.resolve();',
+      },
+    ],
+    finder: { workload: 'redis', nemesis: 'lag', seconds: 30, seed: 1 },
+    anomalies: ['stale', 'resurrected'],
+    quick: false,
+  },
+  {
     name: 'bucket error taken as a loss',
     rule: 'an offloaded page is lost only after an operator has accepted that',
     edits: [
