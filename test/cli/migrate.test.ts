@@ -223,11 +223,104 @@ it("refuses to copy all keys for a user who cannot see some of the source's", as
   const { admin } = closeAfterTest(await mesh.client('n1', { token: 'a'.repeat(32) }))
   await admin.setUser('ann', { tokens: { main: 'b'.repeat(32) }, rights: { read: ['own.*'] } })
   await send(from, 'SET own.a 1', 'RPUSH celery job')
+  await closeAfterTest(await mesh.client('n1', { token: 'a'.repeat(32) }))
+    .queue('celery')
+    .send('job', { delayMs: 3_600_000 })
   await to.rpush('celery', 'older job')
   const url = urlOf(from).replace('//', `//ann:${'b'.repeat(32)}@`)
-  expect(await migrate(url, to, '--replace')).toMatchObject({ code: 1, stderr: expect.stringContaining('1 more keys') })
+  const refused = await migrate(url, to, '--replace')
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('1 more keys') })
+  expect(refused.stdout).not.toContain('left behind')
   expect(await migrate(url, to, '--match', 'own.*')).toMatchObject({ code: 0 })
   expect((await to.keys('*')).sort()).toEqual(['celery', 'own.a'])
+})
+
+it('--verify finds a TTL of a field that only one side has', async () => {
+  const [from, to] = clients()
+  await send(from, 'HSET hash a 1 b 1')
+  await send(to, 'HSET hash a 1 b 1', 'HEXPIRE hash 3600 FIELDS 1 a')
+  for (const [a, b] of [
+    [from, to],
+    [to, from],
+  ] as const)
+    expect(await migrate(a, b, '--verify')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('"hash": its fields with a TTL differ'),
+    })
+})
+
+it('warns of the selected messages that other protocols hold or have delayed', async () => {
+  const [from, to] = clients()
+  const client = closeAfterTest(await source().client('n1'))
+  for (const name of ['held', 'db3.later']) {
+    await client.queue(name).declare()
+    closeAfterTest({ close: async () => void (await client.queue(name).delete()) })
+  }
+  await send(from, 'RPUSH held 1 2 3', 'SET other 1')
+  await client.queue('held').receive({ max: 2 })
+  await client.queue('db3.later').send('job', { delayMs: 3_600_000 })
+  const { code, stdout } = await migrate(from, to)
+  expect([code, stdout]).toEqual([
+    0,
+    expect.stringMatching(/3 messages are left behind.*"held", "later" in database 3/),
+  ])
+  expect((await migrate(from, to, '--verify', '--match', 'h*')).stderr).toContain('2 messages are left behind')
+  expect((await migrate(`${urlOf(from)}/0`, to, '--verify')).stderr).toContain('2 messages are left behind')
+  expect(await migrate(from, to, '--verify', '--match', 'other')).toMatchObject({ code: 0, stderr: '' })
+})
+
+it("a dry run names each quota of the destination's user that is too low, and the named sizes suffice", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, tokens: ['a'.repeat(32)] }, 1))
+  const { admin } = closeAfterTest(await mesh.client('n1', { token: 'a'.repeat(32) }))
+  const [from] = clients()
+  const to = urlOf(redisAt(mesh)).replace('//', `//ann:${'b'.repeat(32)}@`)
+  await send(from, ...numbered(50).map((id) => `SET ${id} 1`), ['RPUSH', 'list', ...numbered(300)], 'RPUSH asynq:{a} a')
+  await send(from, 'XADD s 1-1 a 1', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >')
+  const counts = {
+    redisKeys: 58,
+    queues: 2,
+    queuedMessages: 300,
+    partitions: 1,
+    redisGroups: 1,
+    redisConsumers: 1,
+    redisPendingEntries: 1,
+  }
+  const quotas = Object.fromEntries([...Object.keys(counts), 'redisBytes', 'diskBytes'].map((name) => [name, 0]))
+  await admin.setUser('ann', {
+    tokens: { main: 'b'.repeat(32) },
+    rights: { read: ['#'], write: ['#'], configure: ['#'] },
+    quotas,
+  })
+  const { code, stderr } = await migrate(from, to, '--dry-run')
+  const needs = Array.from(stderr.matchAll(/the quota (\w+) .*? but ([\d.]+)(KiB)?/g), ([, name, amount, unit]) => [
+    name,
+    unit ? Math.ceil(1024 * (Number(amount) + 0.5)) : Number(amount),
+  ])
+  expect([code, needs.length, Object.fromEntries(needs)]).toMatchObject([1, 9, counts])
+  await admin.setUser('ann', { quotas: Object.fromEntries(needs) })
+  expect(await migrate(from, to)).toMatchObject({ code: 0, stderr: '' })
+})
+
+it.for([
+  [
+    'a group of a stream whose name grows too long in its database',
+    ['XGROUP', 'CREATE', 's'.repeat(255), 'g', 0, 'MKSTREAM'],
+    'its name exceeds 255 bytes',
+  ],
+  [
+    'a group of a stream with a resident prefix',
+    ['XGROUP', 'CREATE', 'memory:s', 'g', 0, 'MKSTREAM'],
+    'its name has a resident prefix',
+  ],
+  ['a key whose escaped name grows too long', ['SET', Buffer.alloc(2730, 255), 1], 'a name of more than 8 KiB'],
+] as const)('a dry run refuses %s', async ([, request, problem]) => {
+  const [from, to] = clients()
+  const { admin } = closeAfterTest(await destination().client('n1'))
+  await admin.setResidentPrefixes(['memory:'])
+  closeAfterTest({ close: async () => void (await admin.setResidentPrefixes(null)) })
+  await send(from, [...request])
+  const { code, stderr } = await migrate(`${urlOf(from)}/0`, `${urlOf(to)}/3`, '--dry-run')
+  expect([code, stderr]).toEqual([1, expect.stringContaining(problem)])
 })
 
 it('reports pending entries whose messages were deleted, and copies the others', async () => {
@@ -273,7 +366,7 @@ it('refuses wrong URLs without printing their passwords, and two addresses of on
     [from, `${urlOf(to)}/db?password=secret`, 2, 'TO must be a URL'],
     [from, `${urlOf(to)}/1`, 2, 'FROM must name one too'],
     [`${urlOf(from)}/0`, `${urlOf(to)}/16`, 1, 'refused SELECT'],
-    [from, destination().url('n1').replace('ws', 'redis'), 1, 'no connection to the destination'],
+    [from, destination().url('n1').replace('ws', 'redis'), 1, 'does not speak the protocol of Redis'],
     [from, urlOf(from).replace('127.0.0.1', 'localhost'), 2, 'the same server or cluster'],
   ] as const) {
     const result = await migrate(a, b, '--replace')

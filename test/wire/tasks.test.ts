@@ -21,6 +21,7 @@ it.each([
   ['AMQP', JSON.parse(call), headers],
   ['AMQP with pickle', Uint8Array.of(0x80, 4, 0x95), headers],
   ['Redis', envelope(call, headers), {}],
+  ['Redis, while it waits for its ETA,', `[${envelope(call, headers)}, "", "celery"]`, {}],
   ['Kafka', Buffer.from(envelope(call, headers)), {}],
   ['SQS', base64(envelope(call, headers)), {}],
 ])('A task of Celery over %s shows its name and arguments', (_, body, given) => {

@@ -108,9 +108,11 @@ function argumentsText(positional: unknown, named?: unknown): string | undefined
 function fieldsOf(body: unknown): Fields | undefined {
   // Most other bodies are ruled out by their first character, without being parsed.
   const start = body instanceof Uint8Array ? decoder.decode(body.subarray(0, 2)) : body
-  if (typeof start === 'string' && !start.startsWith('{') && !start.startsWith(BASE64_OF_OBJECT)) return undefined
+  if (typeof start === 'string' && !/^\[?\{/.test(start) && !start.startsWith(BASE64_OF_OBJECT)) return undefined
   const value = jsonOf(body)
-  return isFields(value) ? value : undefined
+  // Celery's hash `unacked`, where tasks wait for their ETA, has each message as `[envelope, exchange, routingKey]`.
+  const fields = Array.isArray(value) && value.length === 3 && isFields(value[0]?.properties) ? value[0] : value
+  return isFields(fields) ? fields : undefined
 }
 
 /** Parses JSON, which may be in base64. A body that the SDK has decoded is returned unchanged. */

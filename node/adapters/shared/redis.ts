@@ -1,6 +1,7 @@
 /** The node's services for the Redis adapter (wire/redis/operations.ts). */
 
 import type { LimitUsage } from '../../../wire/model/cluster-limits.ts'
+import type { QuotaInUse } from '../../../wire/model/quotas.ts'
 import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type {
   ConversionProgress,
@@ -29,10 +30,13 @@ export interface RedisServices {
   readonly memory: { readonly usedBytes: number; readonly peakBytes: number; readonly limitBytes: number }
   /** The limits that operators can set, with their present use. */
   limits(): readonly LimitUsage[]
+  quotasOf(user: string): readonly QuotaInUse[]
+  /** The lists whose queues have messages that are in flight or not due, with their number. Checks no permissions. */
+  withheldMessages(): readonly (readonly [name: string, count: number])[]
   /** Lists and streams whose keys begin with one of these are created in memory. */
   readonly residentPrefixes: readonly string[]
-  /** For each database: the number of its keys, and of those with a TTL. */
-  keyCounts(): readonly { readonly keys: number; readonly expiring: number }[]
+  /** For each database: the number of its keys, of those with a TTL, and of the hashes that have fields with a TTL. */
+  keyCounts(): readonly { readonly keys: number; readonly expiring: number; readonly hashesWithFieldTtls: number }[]
   /**
    * Keeps message bodies on disk while the adapter builds a reply from them. After `begin`, the bodies in the session's
    * pipeline results stay readable, even if the messages are removed from their lists or streams. `end` or the next

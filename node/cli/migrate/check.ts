@@ -1,15 +1,32 @@
 /** Decides before any write whether the copy would succeed, and finds what would behave differently afterwards. */
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
+import { isSizeQuota } from '../../../wire/model/quotas.ts'
+import { matchesGlob } from '../../keyspace/base/glob.ts'
+import { databaseOf, keyOf } from '../../keyspace/base/names.ts'
 import { approximateSize } from '../io/size.ts'
 import { retrying } from './connection.ts'
-import { oppositeMarker } from './marker.ts'
-import { type Migration, numbersOf, type Server } from './server.ts'
+import { newMarker, oppositeMarker } from './marker.ts'
+import { type Migration, numbersOf, type Server, shownKey } from './server.ts'
 import { REDIS_LIMITS, type Survey } from './survey.ts'
 
 const MIB = 1024 * 1024
 const DATABASES_OF_MESHMQ = 16
 /** The memory of a node without data, and the share of its heap at which it raises the memory alarm. */
 const [NODE_BYTES, ALARM_SHARE] = [40 * MIB, 0.4]
+/** The quotas that a copy uses. */
+const QUOTAS = [
+  'redisKeys',
+  'redisBytes',
+  'diskBytes',
+  'queues',
+  'queuedMessages',
+  'partitions',
+  'redisGroups',
+  'redisConsumers',
+  'redisPendingEntries',
+] as const
+/** The share of the quotas for values that a script may fill, such as the one that creates a resident list. */
+const SCRIPT_SHARE = 0.9
 /** The commands of monitors, replicas and operators, which say nothing about the applications. */
 const OPERATING = new Set(
   `acl bgrewriteaof bgsave cluster commandlog config debug failover lastsave latency memory module monitor psync readonly
@@ -53,7 +70,7 @@ export async function check(
 ): Promise<Check> {
   const { source, destination } = migration
   const { counts } = selected
-  const [warnings, problems] = [evictionWarnings(migration), [] as string[]]
+  const [warnings, problems] = [[...evictionWarnings(migration), ...withheldWarnings(migration)], [] as string[]]
   if (counts.keys === 0) {
     const advice = mode === 'replace' ? ". If it is right, delete the destination's keys yourself" : ''
     problems.push(`the source has no selected keys: check its URL, its database and --match${advice}`)
@@ -92,7 +109,7 @@ export async function check(
   if (missingCommands.length > 0)
     warnings.push(`the source has served commands that meshmq lacks: ${missingCommands.join(', ')}`)
   const limits = limitNeeds(destination, selected, present)
-  problems.push(...limits.flatMap((need) => limitProblem(need) ?? []))
+  problems.push(...limits.flatMap((need) => limitProblem(need) ?? []), ...quotaProblems(migration, selected, present))
   const stateBytes = limits.reduce((sum, need) => sum + heapOf(need), NODE_BYTES)
   const heapMiB = limits.length === 0 ? undefined : 256 * Math.ceil((3 * stateBytes) / (256 * MIB))
   if (stateBytes > ALARM_SHARE * Number(destination.info.heap_limit)) {
@@ -129,6 +146,23 @@ async function hiddenKeys({ source, pairs, match }: Migration, listed: number): 
   return Math.min(before, size()) - listed
 }
 
+/** The messages that other protocols hold or have delayed are no elements of their list, which may then not even exist. */
+export function withheldWarnings({ source, match }: Migration): string[] {
+  const queues: [name: string, count: number][] = JSON.parse(source.info.withheld_messages ?? '[]')
+  const selected = queues.flatMap(([name, count]) => {
+    const database = source.database(source.endpoint.database ?? databaseOf(name))
+    const key = keyOf(name, database.number)
+    const isSelected = key !== undefined && (match === undefined || matchesGlob(Buffer.from(match), key))
+    return isSelected ? { key: shownKey(database, key.toString('latin1')), count } : []
+  })
+  if (selected.length === 0) return []
+  const total = selected.reduce((sum, { count }) => sum + count, 0)
+  const examples = selected.slice(0, 3).map(({ key }) => key)
+  return [
+    `${total} messages are left behind, since consumers of other protocols hold them, or they are delayed (in ${selected.length} lists, such as ${examples.join(', ')}): stop these consumers, or wait until the messages are due`,
+  ]
+}
+
 /** Returns why the destination cannot hold one of the source's databases. */
 export function databaseProblem({ destination, pairs }: Migration): string | undefined {
   const beyond = pairs.find(({ to }) => destination.isMeshmq && to.number >= DATABASES_OF_MESHMQ)?.to.number
@@ -145,7 +179,7 @@ function evictionWarnings({ source, destination }: Migration): string[] {
 }
 
 async function missingCommandsOf({ source, destination }: Migration): Promise<string[]> {
-  const known = (await retrying(() => destination.main.call<Buffer[]>('COMMAND', 'LIST'))).map(String)
+  const known = await retrying(() => destination.main.call<string[]>('COMMAND', 'LIST'))
   const missing = new Set<string>()
   for (const [fullName, calls] of Object.entries(source.calls)) {
     const [command = '', subcommand] = fullName.split('|')
@@ -163,6 +197,23 @@ function limitNeeds({ info }: Server, selected: Survey, present: Survey): LimitN
     const { used = 0, limit } = numbersOf(info[`limit_${name}`])
     const needed = Math.max(overhead[name] ?? 0, used - present.counts[name]) + selected.counts[name]
     return limit === undefined ? [] : { name, needed, limit }
+  })
+}
+
+function quotaProblems(migration: Migration, selected: Survey, present: Survey): string[] {
+  // The marker is a key too. It also has a name, and its cursor grows.
+  const markerBytes = JSON.stringify(newMarker(migration)).length + 128
+  const overhead: Partial<Survey['counts']> = { redisKeys: 1, redisBytes: markerBytes, diskBytes: markerBytes }
+  return QUOTAS.flatMap((name) => {
+    const { used = 0, limit = Number.POSITIVE_INFINITY } = numbersOf(migration.destination.info[`quota_${name}`])
+    // Unlike the cluster's limit, the quota `queues` also counts streams.
+    const usageOf = ({ counts }: Survey) => counts[name] + (name === 'queues' ? counts.partitions : 0)
+    const added = usageOf(selected) + (overhead[name] ?? 0)
+    const share = selected.counts.scripted > 0 && name in overhead ? SCRIPT_SHARE : 1
+    const needed = Math.ceil((Math.max(0, used - usageOf(present)) + added) / share)
+    if (added === 0 || needed <= limit) return []
+    const shown = isSizeQuota(name) ? approximateSize : String
+    return `the quota ${name} of the destination's user is ${shown(limit)}, but ${shown(needed)} are needed: raise it with 'meshmq user quota'`
   })
 }
 

@@ -1,10 +1,11 @@
 /** Copies the selected keys. Each key replaces what the destination has, so any page of the scan can be repeated. */
 import { MeshError } from '../../../wire/errors.ts'
-import { type Argument, allOf, type Connection, retrying } from './connection.ts'
+import { allOf, type Connection, retrying } from './connection.ts'
 import { classify, type Form } from './frameworks.ts'
 import { forEachPage } from './lanes.ts'
 import { type Marker, writeMarker } from './marker.ts'
 import { bytesOf, type Key, type Part, readKeys, readPages } from './read.ts'
+import type { Argument, Bytes } from './resp.ts'
 import { type Migration, type Pair, shownKey } from './server.ts'
 
 type Request = readonly [command: string, ...args: Argument[]]
@@ -160,8 +161,8 @@ function requestsOf({ name, type }: Key, form: Form, part: Part): Request[] {
   }
 }
 
-function batchesOf(rows: readonly Buffer[][]): Buffer[][] {
-  const batches: Buffer[][] = []
+function batchesOf(rows: readonly Bytes[][]): Bytes[][] {
+  const batches: Bytes[][] = []
   let bytes = Number.POSITIVE_INFINITY
   for (const row of rows) {
     bytes += bytesOf(row)

@@ -4,6 +4,7 @@
  */
 import { Refusal } from './connection.ts'
 import { type Key, rowsOf } from './read.ts'
+import type { Bytes } from './resp.ts'
 import type { Database } from './server.ts'
 
 /**
@@ -49,19 +50,19 @@ const rules: readonly Rule[] = [
 ]
 
 export async function classify({ connection }: Database, key: Key): Promise<{ framework?: string; form: Form }> {
-  const name = key.name.toString('latin1')
+  const { name } = key
   // A list with a TTL belongs to a single job or request. There may be far more of them than a cluster has queues.
   const byDefault = key.type === 'list' && Number.isFinite(key.deadline) ? 'resident' : 'right'
   for (const { framework, name: pattern, type, content, sibling, form = byDefault } of rules) {
     if ((type !== undefined && type !== key.type) || pattern?.test(name) === false) continue
     if (content !== undefined && !rowsOf(key.firstPage)[0]?.[0]?.includes(content)) continue
-    if (sibling !== undefined && !(await exists(Buffer.from(name.replace(pattern!, sibling), 'latin1')))) continue
+    if (sibling !== undefined && !(await exists(name.replace(pattern!, sibling)))) continue
     return { framework, form: key.hasGroups ? 'right' : form }
   }
   return { form: byDefault }
 
   /** A user may lack the permission for the other key. */
-  function exists(other: Buffer): Promise<unknown> {
+  function exists(other: Bytes): Promise<unknown> {
     return connection.call('EXISTS', other).catch((error) => (error instanceof Refusal ? 0 : Promise.reject(error)))
   }
 }

@@ -3,10 +3,10 @@
  * Redis client of both sides, so it works in either direction, and on hosted services that allow no replication.
  */
 import { MeshError } from '../../../wire/errors.ts'
-import { printJson, printLine, printTable } from '../io/output.ts'
+import { printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { Progress } from '../io/progress.ts'
 import { approximateSize } from '../io/size.ts'
-import { type Check, check, databaseProblem, shownAmount } from './check.ts'
+import { type Check, check, databaseProblem, shownAmount, withheldWarnings } from './check.ts'
 import { retrying } from './connection.ts'
 import { clear, copy } from './copy.ts'
 import { endpointOf, type TlsFiles } from './endpoint.ts'
@@ -95,6 +95,9 @@ async function run(migration: Migration, options: MigrationOptions, report: Repo
   }
   const current = { ...migration, pairs: pairsOf(source, destination) }
   const advice = options.verify ? '' : ': stop the programs that use the keys, and run the command again with --replace'
+  // A consumer may have taken messages since the check, and `--verify` has no check.
+  const warnings = withheldWarnings(migration).filter((each) => !report.check?.warnings.includes(each))
+  for (const warning of warnings) printNote(`warning: ${warning}`)
   const callsBefore = source.calls
   const verification = await withProgress('verifying', report.check?.keys, (onProgress) =>
     verify(current, marker.startedMs, onProgress),

@@ -4,16 +4,17 @@
  */
 import { type Connection, Refusal } from './connection.ts'
 
-const COUNT_MAX = 1_000
 const TARGET_BYTES = 2 * 1024 * 1024
 const ABORT_BYTES = 8 * 1024 * 1024
 
 export class Pager {
   readonly #connection: Connection
+  readonly #countMax: number
   #count = 4
 
-  constructor(connection: Connection) {
+  constructor(connection: Connection, countMax: number) {
     this.#connection = connection
+    this.#countMax = countMax
   }
 
   /** `read` may be called again with a lower count. Nothing else may use the connection meanwhile. */
@@ -29,7 +30,7 @@ export class Pager {
       }
       try {
         const value = await read(count)
-        this.#count = Math.max(1, Math.min(2 * count, COUNT_MAX, Math.floor((count * TARGET_BYTES) / (bytes + 1))))
+        this.#count = Math.max(1, Math.min(2 * count, this.#countMax, Math.floor((count * TARGET_BYTES) / (bytes + 1))))
         return value
       } catch (error) {
         const isTooLarge = error instanceof Refusal && /the reply would have|exceeded the limit/.test(error.reply)

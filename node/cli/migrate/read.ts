@@ -5,18 +5,20 @@
  */
 import { allOf, type Connection, Refusal } from './connection.ts'
 import { Pager } from './pager.ts'
+import type { Bytes } from './resp.ts'
 import type { Database } from './server.ts'
 
 /** The largest string that meshmq stores. An element of this size still fits into one request. */
 export const ELEMENT_BYTES_MAX = 16 * 1024 * 1024 - 16 * 1024
 const FIRST_PAGE_ELEMENTS = 100
+const PAGE_ELEMENTS_MAX = 1_000
 
 export const TYPES = ['string', 'list', 'set', 'zset', 'hash', 'stream'] as const
 type KeyType = (typeof TYPES)[number]
 
 export interface PendingEntry {
-  readonly id: Buffer
-  readonly consumer: Buffer
+  readonly id: Bytes
+  readonly consumer: Bytes
   readonly idleMs: number
   readonly deliveries: number
 }
@@ -26,17 +28,17 @@ export type Part =
   /** A row is an element, a member with its score, a field with its value, or an entry's id with its fields. */
   | {
       readonly kind: 'rows'
-      readonly rows: readonly Buffer[][]
+      readonly rows: readonly Bytes[][]
       /** For a hash, when each row expires. */
       readonly deadlines?: readonly number[]
     }
   /** `isDeleted` means that no entry has this id. */
   | { readonly kind: 'lastId'; readonly id: string; readonly isDeleted: boolean }
-  | { readonly kind: 'group'; readonly group: Buffer; readonly lastId: string; readonly consumers: readonly Buffer[] }
+  | { readonly kind: 'group'; readonly group: Bytes; readonly lastId: string; readonly consumers: readonly Bytes[] }
   /** `deleted` counts the pending entries that are left out, because the stream no longer has their messages. */
   | {
       readonly kind: 'pending'
-      readonly group: Buffer
+      readonly group: Bytes
       readonly entries: readonly PendingEntry[]
       readonly deleted: number
     }
@@ -50,7 +52,7 @@ interface Page {
 type Read = (count: number) => Promise<Page>
 
 export interface Key {
-  readonly name: Buffer
+  readonly name: Bytes
   /** `none` if the key is gone. Modules have types that are not in `TYPES`, whose content is not read. */
   readonly type: KeyType | 'none' | (string & {})
   /** When the key expires, by `performance.now()`, so that the servers' clocks do not matter. May be infinite. */
@@ -61,7 +63,7 @@ export interface Key {
 
 interface Source {
   readonly connection: Connection
-  readonly name: Buffer
+  readonly name: Bytes
   readonly readsFieldTtls: boolean
 }
 
@@ -71,11 +73,10 @@ interface Source {
  */
 export async function readKeys(
   database: Database,
-  names: readonly Buffer[],
+  names: readonly Bytes[],
   visit: (key: Key, index: number) => Promise<void>,
-  readsFieldTtls = database.mayHaveFieldTtls,
 ): Promise<void> {
-  const { connection, pager, server } = database
+  const { connection, pager, server, mayHaveFieldTtls: readsFieldTtls } = database
   for (let first = 0; first < names.length; ) {
     const keys = await pager.next((count) => {
       const elements = Math.min(count, FIRST_PAGE_ELEMENTS)
@@ -98,7 +99,7 @@ export async function readPages(
   let page = firstPage
   if (isReversed && page.next !== undefined) page = { parts: [], next: list({ connection, name }, 0, true) }
   else if (isReversed) page = { parts: [{ kind: 'rows', rows: rowsOf(page).toReversed() }] }
-  for (const pager = new Pager(connection); ; ) {
+  for (const pager = new Pager(connection, PAGE_ELEMENTS_MAX); ; ) {
     await visit(page.parts)
     const { next } = page
     if (next === undefined) return
@@ -106,7 +107,7 @@ export async function readPages(
   }
 }
 
-export function rowsOf({ parts: [part] }: Page): readonly Buffer[][] {
+export function rowsOf({ parts: [part] }: Page): readonly Bytes[][] {
   return part?.kind === 'rows' ? part.rows : []
 }
 
@@ -154,8 +155,8 @@ function endIfChanged(error: unknown): Page {
 /** Redis's strings may be huge, so only enough is read to notice that. meshmq's GETRANGE would load a string into memory. */
 async function string({ connection, name }: Source, isMeshmq: boolean): Promise<Page> {
   const value = await (isMeshmq
-    ? connection.call<Buffer | null>('GET', name)
-    : connection.call<Buffer>('GETRANGE', name, 0, ELEMENT_BYTES_MAX))
+    ? connection.call<Bytes | null>('GET', name)
+    : connection.call<Bytes>('GETRANGE', name, 0, ELEMENT_BYTES_MAX))
   const isGone = value === null || (value.length === 0 && (await connection.call('EXISTS', name)) === 0)
   return isGone ? GONE : { parts: [{ kind: 'rows', rows: [[value]] }] }
 }
@@ -163,7 +164,7 @@ async function string({ connection, name }: Source, isMeshmq: boolean): Promise<
 function list(source: Omit<Source, 'readsFieldTtls'>, from: number, isReversed: boolean): Read {
   return async (count) => {
     const range = isReversed ? [-from - count, -from - 1] : [from, from + count - 1]
-    const elements = await source.connection.call<Buffer[]>('LRANGE', source.name, ...range)
+    const elements = await source.connection.call<Bytes[]>('LRANGE', source.name, ...range)
     if (isReversed) elements.reverse()
     const next = elements.length < count ? undefined : list(source, from + count, isReversed)
     return { parts: [{ kind: 'rows', rows: chunks(elements, 1) }], next }
@@ -172,7 +173,7 @@ function list(source: Omit<Source, 'readsFieldTtls'>, from: number, isReversed: 
 
 function sortedSet(source: Source, from: number): Read {
   return async (count) => {
-    const reply = await source.connection.call<Buffer[]>('ZRANGE', source.name, from, from + count - 1, 'WITHSCORES')
+    const reply = await source.connection.call<Bytes[]>('ZRANGE', source.name, from, from + count - 1, 'WITHSCORES')
     const rows = chunks(reply, 2)
     return { parts: [{ kind: 'rows', rows }], next: rows.length < count ? undefined : sortedSet(source, from + count) }
   }
@@ -182,9 +183,9 @@ function scanned(source: Source, type: 'set' | 'hash', cursor: string): Read {
   const { connection, name, readsFieldTtls } = source
   return async (count) => {
     const command = type === 'set' ? 'SSCAN' : 'HSCAN'
-    const [after, reply] = await connection.call<[Buffer, Buffer[]]>(command, name, cursor, 'COUNT', count)
+    const [after, reply] = await connection.call<[Bytes, Bytes[]]>(command, name, cursor, 'COUNT', count)
     const rows = chunks(reply, type === 'set' ? 1 : 2)
-    const next = String(after) === '0' ? undefined : scanned(source, type, String(after))
+    const next = after === '0' ? undefined : scanned(source, type, after)
     if (type === 'set' || !readsFieldTtls || rows.length === 0) return { parts: [{ kind: 'rows', rows }], next }
     const ttls = await connection.call<number[]>('HPTTL', name, 'FIELDS', rows.length, ...rows.map((row) => row[0]!))
     return { parts: [{ kind: 'rows', rows, deadlines: ttls.map(deadlineOf) }], next }
@@ -198,9 +199,9 @@ function entries(source: Source, info: Fields, after: string | undefined): Read 
   const [lastId, hasGroups] = [String(info['last-generated-id']), (info.groups as number) > 0]
   return async (count) => {
     const start = after === undefined ? '-' : `(${after}`
-    const reply = await connection.call<[Buffer, Buffer[]][]>('XRANGE', name, start, lastId, 'COUNT', count)
+    const reply = await connection.call<[Bytes, Bytes[]][]>('XRANGE', name, start, lastId, 'COUNT', count)
     const part: Part = { kind: 'rows', rows: reply.map(([id, fields]) => [id].concat(fields)) }
-    const last = reply.length === 0 ? after : String(reply.at(-1)![0])
+    const last = reply.length === 0 ? after : reply.at(-1)![0]
     if (reply.length === count && last !== lastId) return { parts: [part], next: entries(source, info, last) }
     const parts: Part[] = [part, { kind: 'lastId', id: lastId, isDeleted: last !== lastId }]
     const groups = hasGroups ? await connection.call<unknown[]>('XINFO', 'GROUPS', name) : []
@@ -211,19 +212,19 @@ function entries(source: Source, info: Fields, after: string | undefined): Read 
 function group(source: Source, groups: readonly Fields[], index: number): Read | undefined {
   const fields = groups[index]
   if (fields === undefined) return undefined
-  const [name, lastId] = [fields.name as Buffer, String(fields['last-delivered-id'])]
+  const [name, lastId] = [fields.name as Bytes, String(fields['last-delivered-id'])]
   return async () => {
     const reply = await source.connection.call<unknown[]>('XINFO', 'CONSUMERS', source.name, name)
-    const consumers = reply.map((each) => fieldsOf(each).name as Buffer)
+    const consumers = reply.map((each) => fieldsOf(each).name as Bytes)
     const next = pending(source, name, '-', group(source, groups, index + 1))
     return { parts: [{ kind: 'group', group: name, lastId, consumers }], next }
   }
 }
 
-function pending(source: Source, group: Buffer, start: string, afterwards: Read | undefined): Read {
+function pending(source: Source, group: Bytes, start: string, afterwards: Read | undefined): Read {
   const { connection, name } = source
   return async (count) => {
-    const rows = await connection.call<[Buffer, Buffer, number, number][]>('XPENDING', name, group, start, '+', count)
+    const rows = await connection.call<[Bytes, Bytes, number, number][]>('XPENDING', name, group, start, '+', count)
     const messages = await allOf(rows.map(([id]) => connection.call<unknown[]>('XRANGE', name, id, id)))
     const entries = rows
       .filter((_, i) => messages[i]!.length > 0)
@@ -237,7 +238,7 @@ function pending(source: Source, group: Buffer, start: string, afterwards: Read 
 type Fields = Readonly<Record<string, unknown>>
 
 function fieldsOf(reply: unknown): Fields {
-  return Object.fromEntries(chunks(reply as unknown[], 2).map(([name, value]) => [String(name), value]))
+  return Object.fromEntries(chunks(reply as unknown[], 2))
 }
 
 function chunks<Item>(items: readonly Item[], size: number): Item[][] {
@@ -246,6 +247,6 @@ function chunks<Item>(items: readonly Item[], size: number): Item[][] {
   return result
 }
 
-export function bytesOf(row: readonly Buffer[]): number {
+export function bytesOf(row: readonly Bytes[]): number {
   return row.reduce((sum, { length }) => sum + length, 0)
 }

@@ -3,10 +3,13 @@ import { MeshError } from '../../../wire/errors.ts'
 import { Connection, quoted, Refusal, retrying } from './connection.ts'
 import type { Endpoint } from './endpoint.ts'
 import { Pager } from './pager.ts'
+import { type Bytes, bytesOfText, textOfBytes } from './resp.ts'
 
 /** Keys with this prefix record unfinished migrations (marker.ts). They are never copied or compared. */
 export const MARKER_PREFIX = 'meshmq:migration:'
 const SCAN_COUNT = 1_000
+/** The objects of a larger batch outlive V8's young generation. With 1,000 keys, that cost 40 % more CPU time. */
+const BATCH_KEYS_MAX = 256
 
 export class Server {
   readonly endpoint: Endpoint
@@ -82,14 +85,14 @@ export class Server {
   }
 
   async refresh(): Promise<void> {
-    const read = async (section: string) => String(await this.main.call('INFO', section))
+    const read = async (section: string) => textOfBytes(await this.main.call('INFO', section))
     let text = await read('all')
     if (/^meshmq_version:/m.test(text)) {
       // A node answers INFO from its own replica. A read of keys first brings that replica up to date.
       await this.main.call('SCAN', 0)
       text = await read('all')
     }
-    this.info = Object.fromEntries(Array.from(text.matchAll(/^([^#:\r\n]+):(.*)$/gm), (match) => match.slice(1)))
+    this.info = Object.fromEntries(Array.from(text.matchAll(/^([^#:\r\n]+):([^\r\n]*)/gm), (match) => match.slice(1)))
   }
 
   /** Whether the server knows the TTLs of hash fields. */
@@ -109,7 +112,7 @@ export class Server {
 }
 
 export interface KeyPage {
-  readonly keys: readonly Buffer[]
+  readonly keys: readonly Bytes[]
   /** The cursor of the next page, or '0' after the last one. */
   readonly cursor: string
 }
@@ -127,7 +130,7 @@ export class Database {
     this.server = server
     this.number = number
     this.connection = new Connection(server.endpoint, number)
-    this.pager = new Pager(this.connection)
+    this.pager = new Pager(this.connection, BATCH_KEYS_MAX)
   }
 
   /** The number of keys by the last INFO, which counts also those that the user may not see. */
@@ -135,22 +138,22 @@ export class Database {
     return (numbersOf(this.server.info[`db${this.number}`]).keys ?? 0) - this.markers.size
   }
 
-  /** Redis and Valkey count the hashes that have fields with a TTL, which usually saves one command for each hash. */
+  /** Servers count the hashes that have fields with a TTL, which usually saves one command for each hash. */
   get mayHaveFieldTtls(): boolean {
     const { subexpiry, keys_with_volatile_items: volatile } = numbersOf(this.server.info[`db${this.number}`])
-    return this.server.isMeshmq || (subexpiry ?? volatile ?? 0) > 0
+    // Redis before 7.4 has no such fields, whereas meshmq 0.5 has them without counting them.
+    return (subexpiry ?? volatile ?? Number(this.server.isMeshmq)) > 0
   }
 
   async *scan(match: string | undefined, from = '0'): AsyncGenerator<KeyPage> {
-    const options = ['COUNT', SCAN_COUNT, ...(match === undefined ? [] : ['MATCH', match])]
+    const options = ['COUNT', SCAN_COUNT, ...(match === undefined ? [] : ['MATCH', bytesOfText(match)])]
     let cursor = from
     do {
-      const [next, found] = await retrying(() => this.connection.call<[Buffer, Buffer[]]>('SCAN', cursor, ...options))
+      const [next, found] = await retrying(() => this.connection.call<[Bytes, Bytes[]]>('SCAN', cursor, ...options))
+      cursor = next
+      for (const key of found) if (key.startsWith(MARKER_PREFIX)) this.markers.add(key)
       // SCAN may repeat a key, and two concurrent copies of a list would mix their elements.
-      const byName = new Map(found.map((key) => [key.toString('latin1'), key]))
-      cursor = String(next)
-      for (const name of byName.keys()) if (name.startsWith(MARKER_PREFIX)) this.markers.add(name)
-      yield { cursor, keys: [...byName].flatMap(([name, key]) => (this.markers.has(name) ? [] : [key])) }
+      yield { cursor, keys: [...new Set(found)].filter((key) => !this.markers.has(key)) }
     } while (cursor !== '0')
   }
 }
@@ -175,6 +178,6 @@ export function numbersOf(value = ''): Readonly<Record<string, number | undefine
 }
 
 /** Names a key in a message. */
-export function shownKey({ number }: Database, key: Buffer): string {
+export function shownKey({ number }: Database, key: Bytes): string {
   return number === 0 ? quoted(key) : `${quoted(key)} in database ${number}`
 }

@@ -1,8 +1,10 @@
 /** Measures the selected keys of one side: what they are, and how much of each of meshmq's limits they would use. */
 import { limits } from '../../../wire/limits.ts'
+import { isLongName, nameOfKey } from '../../keyspace/base/names.ts'
 import { retrying } from './connection.ts'
 import { classify } from './frameworks.ts'
 import { bytesOf, ELEMENT_BYTES_MAX, type Key, readKeys, readPages, TYPES } from './read.ts'
+import { type Bytes, bytesOfText } from './resp.ts'
 import { type Database, type Migration, shownKey } from './server.ts'
 
 export const REDIS_LIMITS = [
@@ -15,8 +17,14 @@ export const REDIS_LIMITS = [
   'redisPendingEntries',
 ] as const
 
-const COUNTERS = [...REDIS_LIMITS, 'keys', 'bytes', 'expiringFields', 'deletedPending', 'uncopyable'] as const
+const COUNTERS = [
+  ...REDIS_LIMITS,
+  ...(['diskBytes', 'redisConsumers', 'queuedMessages'] as const),
+  ...(['keys', 'bytes', 'expiringFields', 'deletedPending', 'scripted', 'uncopyable'] as const),
+] as const
 type Counts = Record<(typeof COUNTERS)[number], number>
+
+const NO_COUNTS = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as Readonly<Counts>
 
 export interface Survey {
   readonly counts: Counts
@@ -41,26 +49,30 @@ const heapByType: Readonly<Record<string, readonly [ofKey: number, ofRow: number
 }
 const SMALL_HASH_HEAP = [68, 4] as const
 const STREAM_STRING_HEAP = 28
+/** The quota `diskBytes` adds this to each message and value, and rounds messages up. A length in a message takes 2 bytes. */
+const [DISK_BYTES_EACH, DISK_ROUNDING] = [64, 1.02]
+const ESCAPES = 'a special byte counts as three'
+const EXCEEDS = `exceeds ${limits.nameBytesMax} bytes (${ESCAPES})`
 
 export async function survey(
   databases: readonly Database[],
   { match, destination }: Migration,
   onProgress: (keys: number) => void,
 ): Promise<Survey> {
-  const counts = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as Counts
+  const counts = { ...NO_COUNTS }
   const result: Survey = { counts, types: {}, frameworks: new Set(), examples: [], problems: [] }
-  const { residentPrefixes } = destination
+  const residentPrefixes = destination.residentPrefixes.map(bytesOfText)
   for (const database of databases) {
     for await (const { keys } of database.scan(match)) {
       const measures: Measure[] = []
       await retrying(() =>
         readKeys(database, keys, async (key, i) => {
-          measures[i] = await measure(database, key, residentPrefixes)
+          measures[i] = await measure(database, key, destination.endpoint.database ?? database.number, residentPrefixes)
         }),
       )
       for (const [i, { type, framework, problem, counts: own }] of measures.entries()) {
         if (type === 'none') continue
-        for (const name of COUNTERS) counts[name] += own[name] ?? 0
+        for (const name of COUNTERS) counts[name] += own[name]
         result.types[type] = (result.types[type] ?? 0) + 1
         if (framework !== undefined) result.frameworks.add(framework)
         if (++counts.keys <= EXAMPLES_MAX) result.examples.push(shownKey(database, keys[i]!))
@@ -77,20 +89,29 @@ interface Measure {
   readonly type: string
   readonly framework: string | undefined
   readonly problem: string | undefined
-  readonly counts: Partial<Counts>
+  readonly counts: Counts
 }
 
-async function measure(database: Database, key: Key, residentPrefixes: readonly string[]): Promise<Measure> {
+/** `target` is the number of the database into which the key is copied. */
+async function measure(
+  database: Database,
+  key: Key,
+  target: number,
+  residentPrefixes: readonly Bytes[],
+): Promise<Measure> {
   const { name, type } = key
   const { framework, form } = await classify(database, key)
-  const counts = { bytes: name.length, redisGroups: 0, redisPendingEntries: 0, deletedPending: 0, expiringFields: 0 }
-  let [rows, strings, largest, longestName] = [0, 0, 0, 0]
+  const counts = { ...NO_COUNTS, bytes: name.length }
+  let [rows, strings, largest, hasLongLabel, needsGroup] = [0, 0, 0, false, key.hasGroups]
   await readPages(database, key, (parts) => {
     for (const part of parts) {
       if (part.kind === 'group') {
         counts.redisGroups++
-        for (const { length } of [part.group, ...part.consumers]) longestName = Math.max(longestName, length)
+        counts.redisConsumers += part.consumers.length
+        hasLongLabel ||= [part.group, ...part.consumers].some((label) => lengthOfName(label, 0) !== 'short')
       }
+      // Only a group can create a stream that has never had an entry.
+      if (part.kind === 'lastId') needsGroup ||= part.id === '0-0'
       if (part.kind === 'pending') {
         counts.redisPendingEntries += part.entries.length
         counts.deletedPending += part.deleted
@@ -108,27 +129,40 @@ async function measure(database: Database, key: Key, residentPrefixes: readonly 
       }
     }
   })
-  const isInMemory =
-    form === 'resident' || residentPrefixes.some((prefix) => name.toString('latin1').startsWith(prefix))
-  const isObject = (type === 'list' || type === 'stream') && !isInMemory && name.length <= limits.nameBytesMax
-  const isResident = !isObject && !(type === 'string' && largest > 1024)
+  const nameLength = lengthOfName(name, target)
+  const hasResidentName = nameLength !== 'short' || residentPrefixes.some((prefix) => name.startsWith(prefix))
+  const isCollection = type === 'list' || type === 'stream'
+  const isObject = isCollection && form !== 'resident' && !hasResidentName
+  const isResident = !isObject && !(type === 'string' && largest > 1024 && nameLength === 'short')
   const isSmallHash = type === 'hash' && rows <= 128 && counts.bytes <= 4096
   const [ofKey, ofRow] = isSmallHash ? SMALL_HASH_HEAP : (heapByType[type] ?? [0, 0])
   const heap = KEY_HEAP + ofKey + ofRow * rows + counts.bytes + (type === 'stream' ? STREAM_STRING_HEAP * strings : 0)
-  const usage = isObject
-    ? { [type === 'list' ? 'queues' : 'partitions']: 1 }
-    : { redisKeys: 1, redisBytes: counts.bytes, redisMemory: isResident ? heap : 0 }
-  const problem =
-    longestName > limits.nameBytesMax
-      ? `has a group or a consumer whose name exceeds ${limits.nameBytesMax} bytes`
-      : problemOf(key, largest, isResident)
-  return { type, framework, problem, counts: { ...counts, ...usage } }
+  if (!isObject) Object.assign(counts, { redisKeys: 1, redisBytes: counts.bytes, redisMemory: isResident ? heap : 0 })
+  else Object.assign(counts, type === 'list' ? { queues: 1, queuedMessages: rows } : { partitions: 1 })
+  counts.diskBytes = isObject
+    ? DISK_ROUNDING * (counts.bytes + (DISK_BYTES_EACH + 2) * rows + 2 * strings)
+    : counts.bytes + DISK_BYTES_EACH
+  counts.scripted = Number(isCollection && form === 'resident')
+  let problem = problemOf(key, largest, isResident)
+  if (nameLength === 'too long') problem = `has a name of more than 8 KiB (${ESCAPES})`
+  else if (hasLongLabel) problem = `has a group or a consumer whose name ${EXCEEDS}`
+  else if (needsGroup && hasResidentName)
+    problem = `needs consumer groups, but its name ${nameLength === 'long' ? EXCEEDS : 'has a resident prefix'}`
+  return { type, framework, problem, counts }
 }
 
-function problemOf({ name, type, deadline }: Key, largest: number, isResident: boolean): string | undefined {
+/** Only a resident key can have a `long` name in meshmq. */
+function lengthOfName(name: Bytes, database: number): 'short' | 'long' | 'too long' {
+  try {
+    return isLongName(nameOfKey(name, database)) ? 'long' : 'short'
+  } catch {
+    return 'too long'
+  }
+}
+
+function problemOf({ type, deadline }: Key, largest: number, isResident: boolean): string | undefined {
   if (!(TYPES as readonly string[]).includes(type)) return `has the type ${type}, which belongs to a module`
   if (largest > ELEMENT_BYTES_MAX) return `has a value of more than ${ELEMENT_BYTES_MAX} bytes`
-  if (name.length > 8192) return 'has a name of more than 8 KiB'
   if (!isResident && Number.isFinite(deadline) && deadline - performance.now() > limits.ttlMsMax)
     return 'has a TTL of more than ten years'
   return undefined

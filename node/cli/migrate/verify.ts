@@ -2,11 +2,13 @@
 import { allOf, Refusal, retrying } from './connection.ts'
 import { forEachPage } from './lanes.ts'
 import { deadlineOf, type Key, type Part, readKeys, readPages } from './read.ts'
+import type { Argument, Bytes } from './resp.ts'
 import { type Database, type Migration, type Pair, type Server, shownKey } from './server.ts'
 
 /** TTLs may differ by this much, since reading and writing them takes time. */
 const TTL_TOLERANCE_MS = 10_000
 const EXAMPLES_MAX = 20
+const FIELD_TTLS_DIFFER = 'its fields with a TTL differ'
 const DIGEST_MODULUS = 2 ** 48
 
 export interface Verification {
@@ -34,7 +36,7 @@ interface Summary extends Expiry, Pick<Key, 'type'> {
   /** The sum of the digests of all elements, since two servers scan a set or a hash in different orders. */
   digest: number
   /** Fields with a TTL count for neither the length nor the digest, since they may expire between the two reads. */
-  hasExpiringFields: boolean
+  expiringFields: number
 }
 
 export async function verify(
@@ -47,7 +49,7 @@ export async function verify(
     return { deadline, earliest, due: server === source ? deadline : earliest }
   }
   const result: Verification = { keys: 0, differences: 0, examples: [] }
-  const compareAll = async (pair: Pair, keys: readonly Buffer[]) => {
+  const compareAll = async (pair: Pair, keys: readonly Bytes[]) => {
     for (const [i, difference] of (await retrying(() => compare(pair, keys, expiryOf))).entries()) {
       if (difference !== undefined && ++result.differences <= EXAMPLES_MAX)
         result.examples.push({ key: shownKey(pair.from, keys[i]!), difference })
@@ -58,14 +60,14 @@ export async function verify(
       result.keys += keys.length
       onProgress(result.keys)
     })
-    const compareMissing = async (own: Pair, keys: readonly Buffer[]) =>
+    const compareMissing = async (own: Pair, keys: readonly Bytes[]) =>
       compareAll(own, await retrying(() => missing(own.from, keys)))
     await forEachPage(pair, pair.to.scan(match), compareMissing, () => {})
   }
   return result
 }
 
-async function missing({ connection }: Database, keys: readonly Buffer[]): Promise<Buffer[]> {
+async function missing({ connection }: Database, keys: readonly Bytes[]): Promise<Bytes[]> {
   if (keys.length === 0 || (await connection.call('EXISTS', ...keys)) === keys.length) return []
   const counts = await allOf(keys.map((key) => connection.call('EXISTS', key)))
   return keys.filter((_, i) => counts[i] === 0)
@@ -74,36 +76,28 @@ async function missing({ connection }: Database, keys: readonly Buffer[]): Promi
 /** Returns the difference of each key, or undefined for a key that is equal. */
 async function compare(
   { from, to }: Pair,
-  keys: readonly Buffer[],
+  keys: readonly Bytes[],
   expiryOf: ExpiryOf,
 ): Promise<(string | undefined)[]> {
-  // If the source has no fields with a TTL, the copy has written none.
-  const toReadsTtls = from.mayHaveFieldTtls && to.mayHaveFieldTtls
-  const [sources, copies] = (await allOf([
-    summarize(from, keys, from.mayHaveFieldTtls, expiryOf),
-    summarize(to, keys, toReadsTtls, expiryOf),
-  ])) as [Summary[], Summary[]]
+  const [sources, copies] = (await allOf([summarize(from, keys, expiryOf), summarize(to, keys, expiryOf)])) as [
+    Summary[],
+    Summary[],
+  ]
   const differences = keys.map((_, i) => differenceOf(sources[i]!, copies[i]!))
-  for (const [side, other, summaries, readsTtls] of [
-    [from, to, sources, toReadsTtls],
-    [to, from, copies, from.mayHaveFieldTtls],
+  for (const [side, other, summaries] of [
+    [from, to, sources],
+    [to, from, copies],
   ] as const) {
-    const indexes = [...keys.keys()].filter((i) => summaries[i]!.hasExpiringFields && differences[i] === undefined)
+    const indexes = [...keys.keys()].filter((i) => summaries[i]!.expiringFields > 0 && differences[i] === undefined)
     const names = indexes.map((i) => keys[i]!)
     await readKeys(side, names, async (key, i) => {
-      if (!(await hasExpiringFieldsOf(side, key, other, readsTtls, expiryOf)))
-        differences[indexes[i]!] = 'its fields with a TTL differ'
+      if (!(await hasExpiringFieldsOf(side, key, other, expiryOf))) differences[indexes[i]!] = FIELD_TTLS_DIFFER
     })
   }
   return differences
 }
 
-async function summarize(
-  database: Database,
-  keys: readonly Buffer[],
-  readsFieldTtls: boolean,
-  expiryOf: ExpiryOf,
-): Promise<Summary[]> {
+async function summarize(database: Database, keys: readonly Bytes[], expiryOf: ExpiryOf): Promise<Summary[]> {
   const summaries: Summary[] = []
   const visit = (key: Key, index: number) => {
     const summary = {
@@ -111,19 +105,19 @@ async function summarize(
       ...expiryOf(database, key.deadline),
       length: 0,
       digest: 0,
-      hasExpiringFields: false,
+      expiringFields: 0,
     }
     summaries[index] = summary
     return readPages(database, key, (parts) => {
       for (const part of parts) addPart(summary, part)
     })
   }
-  await readKeys(database, keys, visit, readsFieldTtls)
+  await readKeys(database, keys, visit)
   return summaries
 }
 
 function addPart(summary: Summary, part: Part): void {
-  const add = (...values: (Buffer | string | number)[]) => {
+  const add = (...values: Argument[]) => {
     summary.digest = (summary.digest + digestOf(values)) % DIGEST_MODULUS
   }
   if (part.kind === 'lastId') add(part.kind, part.id)
@@ -135,12 +129,12 @@ function addPart(summary: Summary, part: Part): void {
   } else {
     for (const [i, row] of part.rows.entries()) {
       if (Number.isFinite(part.deadlines?.[i])) {
-        summary.hasExpiringFields = true
+        summary.expiringFields++
         continue
       }
       if (summary.type === 'list') add(summary.length, row[0]!)
       // Servers print the same score with different digits.
-      else if (summary.type === 'zset') add(row[0]!, Number(String(row[1]).replace('inf', 'Infinity')))
+      else if (summary.type === 'zset') add(row[0]!, Number(row[1]!.replace('inf', 'Infinity')))
       else add(...row)
       summary.length++
     }
@@ -148,13 +142,13 @@ function addPart(summary: Summary, part: Part): void {
 }
 
 /** A hash of 48 bits, with MurmurHash3's constants. A call of `node:crypto` for each row was a tenth of a migration's time. */
-function digestOf(values: readonly (Buffer | string | number)[]): number {
+function digestOf(values: readonly Argument[]): number {
   let [low, high] = [0x9e3779b9, 0x7f4a7c15]
   for (const value of values) {
-    const bytes = Buffer.isBuffer(value) ? value : Buffer.from(String(value))
+    const bytes = String(value)
     // The length comes first, and separates the values.
     for (let i = -1; i < bytes.length; i++) {
-      const next = i < 0 ? bytes.length : bytes[i]!
+      const next = i < 0 ? bytes.length : bytes.charCodeAt(i)
       low = Math.imul(low ^ next, 0x85ebca6b)
       low ^= low >>> 15
       high = Math.imul(high ^ low, 0xc2b2ae35)
@@ -170,13 +164,14 @@ function differenceOf(source: Summary, copy: Summary): string | undefined {
   if (source.type === 'none' || copy.type === 'none') {
     const present = source.type === 'none' ? copy : source
     // A hash is gone when its last field has expired.
-    if (present.hasExpiringFields && present.length === 0) return undefined
+    if (present.expiringFields > 0 && present.length === 0) return undefined
     return `it is missing at the ${present === source ? 'destination' : 'source'}`
   }
   const both = (what: string, of: (summary: Summary) => unknown) =>
     `its ${what} is ${of(source)} at the source, and ${of(copy)} at the destination`
   if (source.type !== copy.type) return both('type', ({ type }) => type)
-  if (source.length !== copy.length) return both('length', ({ length }) => length)
+  const sizeOf = ({ length, expiringFields }: Summary) => length + expiringFields
+  if (source.length !== copy.length) return sizeOf(source) === sizeOf(copy) ? FIELD_TTLS_DIFFER : both('length', sizeOf)
   if (source.digest !== copy.digest)
     return source.type === 'stream' ? 'its entries or groups differ' : 'its content differs'
   return isSameExpiry(source, copy) ? undefined : both('TTL', shownTtl)
@@ -195,13 +190,7 @@ function isSameExpiry(a: Expiry, b: Expiry): boolean {
 }
 
 /** Whether `other` has each field of the hash that has a TTL, with the same value and TTL. */
-async function hasExpiringFieldsOf(
-  side: Database,
-  key: Key,
-  other: Database,
-  readsTtls: boolean,
-  expiryOf: ExpiryOf,
-): Promise<boolean> {
+async function hasExpiringFieldsOf(side: Database, key: Key, other: Database, expiryOf: ExpiryOf): Promise<boolean> {
   let isEqual = true
   await readPages(side, key, async ([part]) => {
     if (part?.kind !== 'rows' || isDue(expiryOf(side, key.deadline))) return
@@ -212,13 +201,13 @@ async function hasExpiringFieldsOf(
     )
     if (wanted.length === 0) return
     const fields = wanted.map(({ field }) => field)
-    const values = await other.connection.call<(Buffer | null)[]>('HMGET', key.name, ...fields)
-    const ttls = readsTtls
+    const values = await other.connection.call<(Bytes | null)[]>('HMGET', key.name, ...fields)
+    const ttls = other.mayHaveFieldTtls
       ? await other.connection.call<number[]>('HPTTL', key.name, 'FIELDS', fields.length, ...fields)
       : []
     isEqual &&= wanted.every(
       ({ deadline, value }, i) =>
-        values[i]?.equals(value) && isSameExpiry(expiryOf(side, deadline), expiryOf(other, deadlineOf(ttls[i] ?? -1))),
+        values[i] === value && isSameExpiry(expiryOf(side, deadline), expiryOf(other, deadlineOf(ttls[i] ?? -1))),
     )
   })
   return isEqual
@@ -234,10 +223,10 @@ export async function writesSince(
   const writes: Record<string, number> = {}
   for (const [name, calls] of grown) {
     const [description] = await source.main
-      .call<([Buffer, number, Buffer[]] | null)[]>('COMMAND', 'INFO', name)
+      .call<([Bytes, number, Bytes[]] | null)[]>('COMMAND', 'INFO', name)
       .catch((error) => (error instanceof Refusal ? [] : Promise.reject(error)))
     // These commands have no flag, since their script or subcommand decides whether they write.
-    if (/^(eval|evalsha|fcall|xgroup)$/.test(name) || description?.[2].some((flag) => String(flag) === 'write'))
+    if (/^(eval|evalsha|fcall|xgroup)$/.test(name) || description?.[2].includes('write'))
       writes[name.replace('|', ' ')] = calls - (before[name] ?? 0)
   }
   return writes

@@ -5,6 +5,7 @@
 
 import { MeshError } from '../../../wire/errors.ts'
 import type { LimitUsage } from '../../../wire/model/cluster-limits.ts'
+import type { QuotaInUse } from '../../../wire/model/quotas.ts'
 import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type {
   ConversionProgress,
@@ -38,7 +39,7 @@ const EXTRA_PENDING = 64
 
 export interface RedisGatewayOptions extends Pick<PartitionReaderOptions, 'segments' | 'clock'> {
   readonly replica: {
-    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'limits' | 'watchQueues' | 'watchKeys'>
+    readonly machine: Pick<Machine, 'redis' | 'bucket' | 'limits' | 'users' | 'watchQueues' | 'watchKeys'>
     readonly wallNow: () => number
   }
 }
@@ -115,8 +116,16 @@ export class RedisGateway {
     return this.#replica.machine.limits()
   }
 
-  keyCounts(): readonly { keys: number; expiring: number }[] {
+  keyCounts(): readonly { keys: number; expiring: number; hashesWithFieldTtls: number }[] {
     return this.#replica.machine.redis.keyCounts()
+  }
+
+  quotasOf(user: string): readonly QuotaInUse[] {
+    return this.#replica.machine.users.quotas().filter((each) => each.user === user)
+  }
+
+  withheldMessages(): readonly (readonly [name: string, count: number])[] {
+    return this.#replica.machine.redis.withheldMessages()
   }
 
   belongsToRedis(name: string): boolean {

@@ -192,6 +192,13 @@ export class RedisView {
     return keyCounts(this.#state)
   }
 
+  /** For each list whose queue has some: the number of messages that are no elements, since they are in flight or not due. */
+  withheldMessages(): [name: string, count: number][] {
+    return [...this.#state.queues.values()]
+      .filter((queue) => queue.length > listLength(queue) && kindOf(this.#state, queue.name) === 'list')
+      .map((queue) => [queue.name, queue.length - listLength(queue)])
+  }
+
   get memoryBytes(): number {
     return residentBytes(this.#state)
   }

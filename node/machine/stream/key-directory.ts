@@ -56,6 +56,8 @@ export class KeyDirectory {
   readonly byDatabase = Array.from({ length: DATABASES }, () => new KeyTotals())
   /** The number of keys with a TTL in each database. */
   readonly expiringKeys = Array.from({ length: DATABASES }, () => 0)
+  /** The number of hashes that have fields with a TTL in each database. */
+  readonly hashesWithFieldTtls = Array.from({ length: DATABASES }, () => 0)
   /** The totals by the user who wrote each key last. The name is empty for keys without a known user. */
   readonly byUser = new Map<string, KeyTotals>()
   /** The size of the keys with which workers register, in all and by their last writer. They have their own reserve. */
@@ -108,6 +110,7 @@ export class KeyDirectory {
     if (ofUser.bytes === 0) this.byUser.delete(writer)
     this.byDatabase[database]!.add(keys, bytes, memoryBytes)
     if (Number.isFinite(row.expiresMs)) this.expiringKeys[database]! += keys
+    if (Number.isFinite(fieldExpiryOf(row))) this.hashesWithFieldTtls[database]! += keys
     this.total.add(keys, bytes, memoryBytes)
     return keys
   }

@@ -169,7 +169,15 @@ it.for(RELEASES)('a dry run at %s reports missing commands, eviction, and what c
   expect(report.check.warnings).toContainEqual(expect.stringContaining('eviction (allkeys-lru'))
   await send(old, 'SETRANGE huge 20000000 x')
   expect((await migrate(old, mesh)).stderr).toContain('"huge" has a value of more than')
-  await send(old, 'DEL huge', 'SELECT 20', 'SET a 1')
+  await send(old, 'DEL huge', 'XGROUP CREATE s g 0 MKSTREAM', [
+    'XGROUP',
+    'CREATECONSUMER',
+    's',
+    'g',
+    Buffer.alloc(100, 255),
+  ])
+  expect((await migrate(old, mesh)).stderr).toContain('"s" has a group or a consumer whose name exceeds')
+  await send(old, 'SELECT 20', 'SET a 1')
   expect((await migrate(old, mesh)).stderr).toContain('meshmq has the databases 0 to 15, and not 20')
   expect(await mesh.dbsize()).toBe(0)
 })

@@ -85,15 +85,29 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     }
     return fields
   },
+  // What `meshmq migrate` must know about the connection's user.
+  Migration({ services: { host }, login: { raw } }) {
+    if (raw === undefined) return {}
+    const view = host.viewOf(raw.session)
+    const withheld = host.redis.withheldMessages().filter(([name]) => view.allows('queueStats', name))
+    const fields: Fields = { withheld_messages: JSON.stringify(withheld) }
+    for (const { quota, used, limit } of host.redis.quotasOf(host.userOf(raw.session) ?? ''))
+      fields[`quota_${quota}`] = `used=${used},limit=${limit}`
+    return fields
+  },
   Keyspace({ services }) {
     const fields: Fields = {}
-    for (const [database, { keys, expiring }] of services.host.redis.keyCounts().entries()) {
+    for (const [database, { keys, expiring, hashesWithFieldTtls }] of services.host.redis.keyCounts().entries()) {
       // `avg_ttl` is always 0, which is what Redis reports while it has no estimate.
-      if (keys > 0) fields[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=0`
+      if (keys > 0)
+        fields[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=0,subexpiry=${hashesWithFieldTtls}`
     }
     return fields
   },
 }
+
+/** The sections that a plain INFO leaves out. */
+const ON_REQUEST = ['Commandstats', 'Migration']
 
 function sizeFields(name: string, bytes: number): Fields {
   const power = Math.floor(Math.log2(Math.max(1, bytes)) / 10)
@@ -108,7 +122,7 @@ function info(connection: Connection, args: Args): Reply {
   const isAll = wanted.includes('ALL') || wanted.includes('EVERYTHING')
   const isDefault = wanted.length === 0 || wanted.includes('DEFAULT')
   const texts = Object.entries(sections)
-    .filter(([title]) => isAll || (isDefault && title !== 'Commandstats') || wanted.includes(title.toUpperCase()))
+    .filter(([title]) => isAll || (isDefault && !ON_REQUEST.includes(title)) || wanted.includes(title.toUpperCase()))
     .map(
       ([title, fields]) =>
         `# ${title}\r\n${Object.entries(fields(connection))

@@ -30,6 +30,7 @@ export interface KeyCount {
   keys: number
   /** The number of keys with a TTL. */
   expiring: number
+  hashesWithFieldTtls: number
 }
 
 /** Counts the keys of all databases, with one pass over the queues and streams. */
@@ -37,6 +38,7 @@ export function keyCounts(state: State): KeyCount[] {
   const counts = Array.from({ length: DATABASES }, (_, database) => ({
     keys: valueCount(state, database),
     expiring: keyDirectoryOf(state)?.expiringKeys[database] ?? 0,
+    hashesWithFieldTtls: keyDirectoryOf(state)?.hashesWithFieldTtls[database] ?? 0,
   }))
   for (const name of [...state.queues.keys(), ...state.streams.keys()]) {
     if (!isObjectKey(state, name)) continue
