@@ -99,14 +99,37 @@ it('refuses the opposite direction of an unfinished copy, and a verification of 
   expect((await migrate(from, to, '--verify', '--match', 'mistyped*')).stderr).toContain('neither side has')
 })
 
+it.for([
+  ['restarted', { cursorScope: 'earlier' }],
+  ['another server', { address: 'other:6379', dataId: 'other' }],
+] as const)('does not resume at the marker of a source that was %s', async ([, fields]) => {
+  const [from, to] = clients()
+  const queue = closeAfterTest(await destination().client('n1')).queue('obstacle')
+  await queue.declare()
+  await queue.send('leaves the migration unfinished')
+  await from.set('key', 'old')
+  expect(await migrate(from, to, '--replace')).toMatchObject({ code: 1 })
+  await queue.delete()
+  const [name] = await to.keys('meshmq:migration:*')
+  const marker = { ...JSON.parse((await to.get(name!))!), next: { database: 0, cursor: '0' }, ...fields }
+  await to.mset(name!, JSON.stringify(marker), 'key', 'in use')
+  expect(await migrate(from, to)).toMatchObject({ code: 1, stderr: expect.stringContaining('already has 1 selected') })
+  expect(await to.get('key')).toBe('in use')
+})
+
 it('reports writes to the source during the verification, even if it finds no difference', async () => {
   const [from, to] = clients()
   await from.mset(numbered(2_000).flatMap((key) => [key, 1]))
-  let isRunning = true
-  const writing = eventually(async () => (await from.set('0', 1)) && !isRunning)
-  const { code, stderr } = await migrate(from, to).finally(() => (isRunning = false))
-  await writing
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/writes during the verification \(\d+ SET\)/)])
+  const migrateWhileWriting = async (...flags: string[]) => {
+    let isRunning = true
+    const running = migrate(from, to, ...flags).finally(() => (isRunning = false))
+    while (isRunning) await from.set('0', 1)
+    return running
+  }
+  const writes = expect.stringMatching(/writes during the verification \(\d+ SET\)/)
+  expect(await migrateWhileWriting()).toMatchObject({ code: 1, stderr: writes })
+  // With a selection, the writes may have been to other keys.
+  expect(await migrateWhileWriting('--verify', '--match', '*')).toMatchObject({ code: 0, stdout: writes })
 })
 
 it('estimates the use of each limit, and prints the commands that make the keys fit', async () => {

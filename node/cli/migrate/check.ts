@@ -5,7 +5,7 @@ import { matchesGlob } from '../../keyspace/base/glob.ts'
 import { databaseOf, keyOf } from '../../keyspace/base/names.ts'
 import { approximateSize } from '../io/size.ts'
 import { retrying } from './connection.ts'
-import { newMarker, oppositeMarker } from './marker.ts'
+import { oppositeMarker } from './marker.ts'
 import { type Migration, numbersOf, type Server, shownKey } from './server.ts'
 import { REDIS_LIMITS, type Survey } from './survey.ts'
 
@@ -27,6 +27,8 @@ const QUOTAS = [
 ] as const
 /** The share of the quotas for values that a script may fill, such as the one that creates a resident list. */
 const SCRIPT_SHARE = 0.9
+/** Room for the marker, which is a key too. It has a count for each command that the source has served. */
+const MARKER_BYTES = 8 * 1024
 /** The commands of monitors, replicas and operators, which say nothing about the applications. */
 const OPERATING = new Set(
   `acl bgrewriteaof bgsave cluster commandlog config debug failover lastsave latency memory module monitor psync readonly
@@ -109,7 +111,7 @@ export async function check(
   if (missingCommands.length > 0)
     warnings.push(`the source has served commands that meshmq lacks: ${missingCommands.join(', ')}`)
   const limits = limitNeeds(destination, selected, present)
-  problems.push(...limits.flatMap((need) => limitProblem(need) ?? []), ...quotaProblems(migration, selected, present))
+  problems.push(...limits.flatMap((need) => limitProblem(need) ?? []), ...quotaProblems(destination, selected, present))
   const stateBytes = limits.reduce((sum, need) => sum + heapOf(need), NODE_BYTES)
   const heapMiB = limits.length === 0 ? undefined : 256 * Math.ceil((3 * stateBytes) / (256 * MIB))
   if (stateBytes > ALARM_SHARE * Number(destination.info.heap_limit)) {
@@ -200,12 +202,10 @@ function limitNeeds({ info }: Server, selected: Survey, present: Survey): LimitN
   })
 }
 
-function quotaProblems(migration: Migration, selected: Survey, present: Survey): string[] {
-  // The marker is a key too. It also has a name, and its cursor grows.
-  const markerBytes = JSON.stringify(newMarker(migration)).length + 128
-  const overhead: Partial<Survey['counts']> = { redisKeys: 1, redisBytes: markerBytes, diskBytes: markerBytes }
+function quotaProblems({ info }: Server, selected: Survey, present: Survey): string[] {
+  const overhead: Partial<Survey['counts']> = { redisKeys: 1, redisBytes: MARKER_BYTES, diskBytes: MARKER_BYTES }
   return QUOTAS.flatMap((name) => {
-    const { used = 0, limit = Number.POSITIVE_INFINITY } = numbersOf(migration.destination.info[`quota_${name}`])
+    const { used = 0, limit = Number.POSITIVE_INFINITY } = numbersOf(info[`quota_${name}`])
     // Unlike the cluster's limit, the quota `queues` also counts streams.
     const usageOf = ({ counts }: Survey) => counts[name] + (name === 'queues' ? counts.partitions : 0)
     const added = usageOf(selected) + (overhead[name] ?? 0)

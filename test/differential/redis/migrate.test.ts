@@ -142,7 +142,7 @@ it.for(['Redis', 'meshmq'])(
   async (source) => {
     const sides = [await realRedis(), await meshmq()]
     const [from, to] = (source === 'Redis' ? sides : sides.reverse()) as [Redis, Redis]
-    await addPadding(from, 4_000)
+    await addPadding(from, 12_000)
     const copier = await copierAt(100, from, to)
     copier.child.kill('SIGSTOP')
     const [copied] = await to.keys('padding:*')
