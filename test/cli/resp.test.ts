@@ -32,12 +32,13 @@ it('parses replies however they are split into chunks', () => {
   const property = fc.property(fc.array(reply), fc.integer({ min: 1, max: 50 }), (replies, size) => {
     const [input, parsed] = [replies.map(([each]) => each).join(''), [] as unknown[]]
     const parser = new ReplyParser((each) => parsed.push(each))
-    for (let at = 0; at < input.length; at += size) expect(parser.push(input.slice(at, at + size))).toBe(true)
+    for (let at = 0; at < input.length; at += size)
+      expect(parser.push(Buffer.from(input.slice(at, at + size), 'latin1'))).toBe(true)
     expect(parsed).toEqual(replies.map(([, each]) => each))
   })
   fc.assert(property, { numRuns: runs(300) })
 })
 
 it.for(['HTTP/1.1 400', '\x15\x03\x03', '* OK ready\r\n'])('refuses %j', (input) => {
-  expect(new ReplyParser(() => {}).push(input)).toBe(false)
+  expect(new ReplyParser(() => {}).push(Buffer.from(input))).toBe(false)
 })

@@ -10,7 +10,7 @@ import { errorText } from '../../../wire/error-text.ts'
 import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
 import { printNote } from '../io/output.ts'
 import type { Endpoint } from './endpoint.ts'
-import { type Argument, type Bytes, bytesOfText, ErrorReply, encodeRequest, ReplyParser, textOfBytes } from './resp.ts'
+import { type Argument, appendRequest, type Bytes, bytesOfText, ErrorReply, ReplyParser, textOfBytes } from './resp.ts'
 
 /** A connection that is silent for this long is closed, which fails the calls that still wait. */
 const SILENCE_MS_MAX = 30_000
@@ -68,8 +68,8 @@ export class Connection {
   #failure: MeshError | undefined
   #firstCall: Call | undefined
   #lastCall: Call | undefined
-  /** The requests of this tick, which share one write. */
-  #unsent: Bytes = ''
+  /** The requests of this tick, which are written together. */
+  #unsent: Bytes[] = []
   /** Called with the size of each chunk that arrives. */
   onBytes: ((bytes: number) => void) | undefined
 
@@ -92,7 +92,7 @@ export class Connection {
     for (let call = this.#firstCall; call !== undefined; call = call.next) call.reject(failure)
     this.#socket = this.#firstCall = this.#lastCall = undefined
     this.#isOpen = false
-    this.#unsent = ''
+    this.#unsent = []
     this.#failure = failure
   }
 
@@ -108,7 +108,7 @@ export class Connection {
     socket.on('close', () => fail('the server has closed the connection'))
     socket.on('data', (chunk: Buffer) => {
       if (this.#socket !== socket) return
-      if (parser.push(chunk.toString('latin1'))) return this.onBytes?.(chunk.length)
+      if (parser.push(chunk)) return this.onBytes?.(chunk.length)
       const advice = 'for meshmq, give the port of its option --redis, and for TLS, use rediss://'
       this.close(new MeshError('Unsupported', `${label} does not speak the protocol of Redis: ${advice}`))
     })
@@ -120,8 +120,8 @@ export class Connection {
 
   #send<Reply>(command: string, args: readonly Argument[]): Promise<Reply> {
     if (this.#socket === undefined) return Promise.reject(this.#failure)
-    if (this.#unsent === '') process.nextTick(() => this.#flush())
-    this.#unsent += encodeRequest(command, args)
+    if (this.#unsent.length === 0) process.nextTick(() => this.#flush())
+    appendRequest(this.#unsent, command, args)
     return new Promise((resolve, reject) => {
       const call: Call = { command, args, resolve, reject, next: undefined }
       if (this.#lastCall === undefined) this.#firstCall = call
@@ -131,8 +131,7 @@ export class Connection {
   }
 
   #flush(): void {
-    if (this.#unsent !== '') this.#socket!.write(this.#unsent, 'latin1')
-    this.#unsent = ''
+    for (const part of this.#unsent.splice(0)) this.#socket!.write(part, 'latin1')
   }
 
   #onReply(reply: unknown): void {

@@ -4,6 +4,8 @@
 export type Bytes = string
 export type Argument = Bytes | number
 
+const LARGE_BYTES = 64 * 1024
+
 export function bytesOfText(text: string): Bytes {
   return Buffer.from(text).toString('latin1')
 }
@@ -12,13 +14,19 @@ export function textOfBytes(bytes: Bytes): string {
   return Buffer.from(bytes, 'latin1').toString()
 }
 
-export function encodeRequest(command: string, args: readonly Argument[]): Bytes {
-  let request = `*${args.length + 1}\r\n$${command.length}\r\n${command}\r\n`
+/** Appends a request to `parts`. A large argument becomes a part of its own, since joining would copy it into V8's heap. */
+export function appendRequest(parts: Bytes[], command: string, args: readonly Argument[]): void {
+  let last = `${parts.pop() ?? ''}*${args.length + 1}\r\n$${command.length}\r\n${command}\r\n`
   for (const argument of args) {
     const bytes = String(argument)
-    request += `$${bytes.length}\r\n${bytes}\r\n`
+    last += `$${bytes.length}\r\n`
+    if (bytes.length < LARGE_BYTES) last += `${bytes}\r\n`
+    else {
+      parts.push(last, bytes)
+      last = '\r\n'
+    }
   }
-  return request
+  parts.push(last)
 }
 
 export class ErrorReply {
@@ -31,9 +39,10 @@ export class ErrorReply {
 
 export class ReplyParser {
   readonly #onReply: (reply: unknown) => void
-  /** The input that is not parsed yet, and the length that it needs for its first value. */
-  #rest: Bytes = ''
-  #neededLength = 0
+  /** The input that is not parsed yet. As strings, the chunks of a large value would fill V8's heap with garbage. */
+  #chunks: Buffer[] = []
+  /** How many bytes the first value in `#chunks` still lacks, if that is known. */
+  #missingBytes = 0
   /** The arrays that still lack items, with the innermost last. */
   readonly #arrays: { readonly items: unknown[]; readonly length: number }[] = []
 
@@ -42,10 +51,13 @@ export class ReplyParser {
   }
 
   /** Returns false if the input is not RESP. */
-  push(chunk: Bytes): boolean {
-    const input = this.#rest + chunk
+  push(chunk: Buffer): boolean {
+    this.#chunks.push(chunk)
+    this.#missingBytes -= chunk.length
+    if (this.#missingBytes > 0) return true
+    const input = Buffer.concat(this.#chunks).toString('latin1')
     let at = 0
-    while (at < input.length && input.length >= this.#neededLength) {
+    while (at < input.length) {
       const mark = input[at]!
       if (!'$*:+-'.includes(mark)) return false
       const lineEnd = input.indexOf('\r\n', at)
@@ -54,8 +66,8 @@ export class ReplyParser {
       const number = mark === '+' || mark === '-' ? 0 : Number(line)
       if (!Number.isInteger(number)) return false
       const end = mark === '$' && number >= 0 ? start + number + 2 : start
-      this.#neededLength = end > input.length ? end - at : 0
-      if (end > input.length) break
+      this.#missingBytes = end - input.length
+      if (this.#missingBytes > 0) break
       at = end
       if (mark === '+') this.#add(line)
       else if (mark === '-') this.#add(new ErrorReply(line))
@@ -65,7 +77,7 @@ export class ReplyParser {
       else if (number === 0) this.#add([])
       else this.#arrays.push({ items: [], length: number })
     }
-    this.#rest = input.slice(at)
+    this.#chunks = [Buffer.from(input.slice(at), 'latin1')]
     return true
   }
 
