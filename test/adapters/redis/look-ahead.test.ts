@@ -40,7 +40,7 @@ it.each(Object.entries(kinds))('A script that %s, with undeclared keys, runs few
     for n = 0, ${COUNT - 1} do local key = ARGV[1] .. ':' .. n sum = sum + ${term} end
     redis.call('INCR', ARGV[1]) return sum`
   expect(await redis.eval(script, 0, prefix)).toBe((COUNT * (COUNT - 1)) / 2)
-  expect(attempts()).toBeLessThan(60)
+  expect(attempts()).toBeLessThan(120)
   expect(await redis.get(prefix)).toBe('2')
 })
 
@@ -61,7 +61,7 @@ it('A read-only script gets more values than a frame can carry', async () => {
   const attempts = countAttempts()
   const sum = "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + redis.call('STRLEN', key) end return sum"
   expect(await redis.call('EVAL_RO', sum, keys.length, ...keys)).toBe(20_000_000)
-  expect(attempts()).toBeLessThan(60)
+  expect(attempts()).toBeLessThan(120)
 })
 
 it('Queues and streams that need several pieces are converted whole', async () => {
@@ -76,32 +76,55 @@ it('Queues and streams that need several pieces are converted whole', async () =
   expect(await redis.lrange(`${prefix}:1`, 0, -1)).toEqual(elements)
 })
 
-/** The branch is only taken with a placeholder for the first key. */
-const wrongGuess = (branch: string) =>
-  `if #redis.call('GET', KEYS[1]) ~= 2000 then ${branch} end return redis.call('INCR', KEYS[1] .. ':runs')`
+it('A script that ends at the first unexpected value gets all its declared values', async () => {
+  const [redis, prefix] = [redisAt(mesh()), newKey()]
+  const keys = upTo(COUNT).map((n) => `${prefix}:${n}`)
+  await redis.pipeline(keys.map((key) => ['set', key, key + PADDING.repeat(5)])).exec()
+  const attempts = countAttempts()
+  const check =
+    "for _, key in ipairs(KEYS) do if redis.call('GETRANGE', key, 0, #key - 1) ~= key then return 0 end end return 1"
+  expect(await redis.eval(check, keys.length, ...keys)).toBe(1)
+  expect(attempts()).toBeLessThan(120)
+})
+
+/** Runs a script that reads `count` values on disk. It takes the branch only with a placeholder for the last one. */
+async function guessWrongly(key: string, count: number, branch: string) {
+  const redis = redisAt(mesh())
+  await redis.pipeline(upTo(count).map((n) => ['set', `${key}:value:${n}`, n + PADDING])).exec()
+  const script = `local key, value = ARGV[1]
+    for n = 0, ${count - 1} do value = redis.call('GET', key .. ':value:' .. n) end
+    if value ~= '${count - 1}' .. string.rep('x', 2000) then ${branch} end
+    return redis.call('INCR', key .. ':runs')`
+  expect(await redis.eval(script, 0, key)).toBe(1)
+}
 
 it.each([
   ['fails', "error('wrong')"],
-  ['writes', "redis.call('INCR', KEYS[1] .. ':runs')"],
+  ['writes', "redis.call('INCR', key .. ':runs')"],
   ['never ends', "while true do redis.call('PING') end"],
-  ['uses a queue of another protocol', "redis.call('LPOP', KEYS[1] .. ':queue')"],
+  ['uses a queue of another protocol', "redis.call('LPOP', key .. ':queue')"],
 ])('A script succeeds although it %s with a placeholder', async (_, branch) => {
   const [redis, key] = [redisAt(mesh()), newKey()]
-  const queue = closeAfterTest(await mesh().client('n1')).queue(`${key}:queue`)
-  await queue.declare()
-  await redis.pipeline().set(key, PADDING).rpush(`${key}:queue`, 'job').exec()
-  expect(await redis.eval(wrongGuess(branch), 1, key)).toBe(1)
+  await closeAfterTest(await mesh().client('n1'))
+    .queue(`${key}:queue`)
+    .declare()
+  await redis.rpush(`${key}:queue`, 'job')
+  await guessWrongly(key, 17, branch)
   expect(await redis.lrange(`${key}:queue`, 0, -1)).toEqual(['job'])
 })
 
-it('A wrong guess converts no more keys than the script has needed', async () => {
+it.each([
+  [16, []],
+  [17, upTo(17).slice(1)],
+])('After %i values, a wrong guess converts no long queue, and no more queues than that', async (count, converted) => {
   const [redis, key] = [redisAt(mesh()), newKey()]
-  await redis.pipeline([['set', key, PADDING], ...upTo(20).map((n) => ['rpush', `${key}:${n}`, 'job'])]).exec()
-  await redis.eval(wrongGuess("for n = 0, 19 do redis.call('DEL', KEYS[1] .. ':' .. n) end"), 1, key)
+  const queues = upTo(40).map((n) => `${key}:${n}`)
+  await redis.pipeline(queues.map((name, n) => ['rpush', name, ...upTo(n === 0 ? 1_001 : 1)])).exec()
+  await guessWrongly(key, count, "for n = 0, 39 do redis.call('DEL', key .. ':' .. n) end")
   const client = closeAfterTest(await mesh().client('n1'))
-  const errors = await Promise.all(upTo(20).map((n) => errorOf(client.queue(`${key}:${n}`).stats())))
-  expect(upTo(20).filter((n) => errors[n]!.includes(`'${key}:${n}'`))).toEqual([0])
-  expect(await redis.exists(upTo(20).map((n) => `${key}:${n}`))).toBe(20)
+  const errors = await Promise.all(queues.map((name) => errorOf(client.queue(name).stats())))
+  expect(upTo(40).filter((n) => errors[n]!.includes(`'${queues[n]}'`))).toEqual(converted)
+  expect(await redis.exists(queues)).toBe(40)
 })
 
 it('SCRIPT FLUSH does not remove the script of a transaction that must run again', async () => {

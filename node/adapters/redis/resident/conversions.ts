@@ -32,8 +32,9 @@ const PIECE_BYTES = 512 * 1024
 /** What a string, and a key besides its strings, count toward `PIECE_BYTES` when several keys are converted together. */
 const ITEM_BYTES = PIECE_BYTES / PIECE_ITEMS
 const KEY_BYTES = 1024
-/** A larger value is read only when a transaction is certain to need it. */
+/** A larger value, or a longer queue or stream, is supplied only when a transaction is certain to need it. */
 const GUESSED_BYTES_MAX = CARRIED_BYTES_MAX / 4
+const GUESSED_LENGTH_MAX = 1_000
 /** List elements are read this many at a time, since each may be large. */
 const READ_ELEMENTS = 4
 const FROZEN_POLL_MS = 10
@@ -65,8 +66,8 @@ export class Conversions {
   readonly #reads: Reads
   readonly #ports: ConversionPorts
   #carriedBytes = 0
-  /** The number of keys that the transaction has got for its stops. */
-  #provided = 0
+  /** The number of keys that were supplied on a guess. */
+  #guessed = 0
 
   constructor(connection: Connection, reads: Reads, ports: ConversionPorts) {
     this.#connection = connection
@@ -102,11 +103,16 @@ export class Conversions {
     this.forced.add(name)
     if (transaction.operations.some((each) => namesOf(each).includes(name))) return
     await (this.#formOf(name) === 'object' ? this.#convertObject(name) : this.#provideAll([name]))
-    if (stops === 1 && this.#stops.size === 1) await this.#provideDeclared(transaction)
+    if (stops === 1 && this.#stops.size === 1) await this.#provideDeclared(transaction, false)
+    // A conversion cannot be undone, so keys are guessed only for a transaction that evidently needs many.
+    if (this.#stops.size <= CARRYING_STOPS_MAX) return
+    if (stops === 1 && this.#stops.size === CARRYING_STOPS_MAX + 1) await this.#provideDeclared(transaction, true)
     // The guess may be wrong, so each stop at most doubles the number of keys. If a guessed key cannot be supplied and
     // the transaction does need it, it stops for that key, and then gets the error.
-    const guessed = others.slice(0, ++this.#provided)
-    this.#provided += guessed.length
+    const guessed = others
+      .slice(0, this.#stops.size + this.#guessed)
+      .filter((other) => this.#reads.describe(other).length <= GUESSED_LENGTH_MAX)
+    this.#guessed += guessed.length
     await this.#provideAll(guessed, GUESSED_BYTES_MAX).catch((thrown: unknown) => {
       if (!(thrown instanceof ErrorReply || thrown instanceof MeshError)) throw thrown
     })
@@ -116,10 +122,10 @@ export class Conversions {
     return this.#connection.services.host.redis.formOf(name)
   }
 
-  /** Supplies the queues that the commands certainly change, and as many of their values as are cheap to carry. */
-  async #provideDeclared({ commands = [] }: RedisTransaction): Promise<void> {
+  /** Supplies the queues that the commands certainly change, and all their values, or those that are cheap to carry. */
+  async #provideDeclared({ commands = [] }: RedisTransaction, needsAll: boolean): Promise<void> {
     const { services, database } = this.#connection
-    const queues = new Set<string>()
+    const names = new Set<string>()
     for (const { args } of commands) {
       const command = findCommand(args[0]!, services.host.publicFacts.version)!
       for (const key of keysOf(command, args)) {
@@ -127,11 +133,12 @@ export class Conversions {
         if (name === undefined || this.carried.has(name)) continue
         const form = this.#formOf(name)
         const isQueue = form === 'object' && this.#reads.describe(name).kind === 'list'
-        if (isQueue && command.family === 'list' && command.writes && hasOneListOrStream(command)) queues.add(name)
+        if (isQueue && command.family === 'list' && command.writes && hasOneListOrStream(command)) names.add(name)
+        else if (form === 'logged' && needsAll) names.add(name)
         else if (form === 'logged' && this.#carriedBytes < CARRIED_BYTES_MAX / 2) await this.#provideAll([name])
       }
     }
-    await this.#provideAll([...queues])
+    await this.#provideAll([...names])
   }
 
   /** Carries or converts the keys. Small ones are converted together, in one log entry. */
