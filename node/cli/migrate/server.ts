@@ -92,7 +92,17 @@ export class Server {
       await this.main.call('SCAN', 0)
       text = await read('all')
     }
+    // A Redis that loads its data names only the databases that it has reached.
+    if (/^loading:1/m.test(text)) throw new MeshError('Overloaded', `${this.endpoint.label} is still loading its data`)
     this.info = Object.fromEntries(Array.from(text.matchAll(/^([^#:\r\n]+):([^\r\n]*)/gm), (match) => match.slice(1)))
+  }
+
+  /** Fails if a Redis has restarted since the last `refresh`, since a scan may then have missed keys. */
+  async checkCursorScope(): Promise<void> {
+    const { run_id: id } = this.info
+    if (this.isMeshmq || !id || (await retrying(() => this.main.call<Bytes>('INFO', 'server'))).includes(id)) return
+    const advice = 'run the command again, with --replace if the copy had begun'
+    throw new MeshError('Conflict', `${this.endpoint.label} has restarted meanwhile: ${advice}`)
   }
 
   /** Whether the server knows the TTLs of hash fields. */
@@ -155,6 +165,7 @@ export class Database {
       // SCAN may repeat a key, and two concurrent copies of a list would mix their elements.
       yield { cursor, keys: [...new Set(found)].filter((key) => !this.markers.has(key)) }
     } while (cursor !== '0')
+    await this.server.checkCursorScope()
   }
 }
 

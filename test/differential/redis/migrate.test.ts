@@ -1,6 +1,7 @@
 /** `meshmq migrate` between a real Redis and meshmq. */
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { FlowProducer, Queue, Worker } from 'bullmq'
@@ -189,6 +190,28 @@ it('stops at a full destination, and resumes when it has room', async () => {
   expect([code, stderr]).toEqual([1, expect.stringMatching(/LimitExceeded: the destination .* has refused SET.*: OOM/)])
   await send(old, 'CONFIG SET maxmemory 0')
   expect(await migrate(mesh, old)).toMatchObject({ code: 0, stdout: expect.stringContaining('verified 300 keys') })
+})
+
+it('says so if the source has restarted during the copy, or is still loading its data', async () => {
+  const [mesh, [port]] = [await meshmq(), await freePorts(1)]
+  const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-restarts-'))
+  let stop = await startRedis(port!, ['--dir', folder])
+  closeAfterTest({ close: () => stop().then(() => rmSync(folder, { recursive: true })) })
+  const restart = async (...flags: string[]) => {
+    await stop()
+    stop = await startRedis(port!, ['--dir', folder, ...flags])
+  }
+  const old = clientAt(port!)
+  await addPadding(old, 40_000)
+  await old.save()
+  const copier = await copierAt(1, old, mesh)
+  copier.child.kill('SIGSTOP')
+  await restart()
+  copier.child.kill('SIGCONT')
+  expect(await copier.ended()).toMatchObject({ code: 1, stderr: expect.stringContaining('has restarted meanwhile') })
+  await restart('--key-load-delay', '20000', '--loading-process-events-interval-bytes', '1024')
+  const { code, stderr } = await runCli(['migrate', urlOf(old), urlOf(mesh), '--verify'])
+  expect([code === 0, stderr]).toEqual([false, expect.stringContaining('is still loading its data')])
 })
 
 it('refuses a replica that has lost its master as the source', async () => {
