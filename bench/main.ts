@@ -12,6 +12,7 @@ import { readBuild } from './build.ts'
 import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
+import { largeScriptsWorkload } from './frameworks/large-scripts.ts'
 import { frameworksWorkload } from './frameworks/workload.ts'
 import { jobsWorkload } from './jobs/workload.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
@@ -46,6 +47,7 @@ const protocolWorkloads = {
   redis: redisWorkload,
   jobs: jobsWorkload,
   frameworks: frameworksWorkload,
+  'large-scripts': largeScriptsWorkload,
 }
 
 function rowsOf(

@@ -32,6 +32,7 @@ const aliases = {
   offload: 'W26',
   jobs: 'W27',
   frameworks: 'W28',
+  'large-scripts': 'W29',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -58,6 +59,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'offload',
   'jobs',
   'frameworks',
+  'large-scripts',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -85,6 +87,7 @@ const protocolPeers = {
   redis: ['redis', 'redis-everysec'],
   jobs: ['redis', 'redis-everysec'],
   frameworks: ['redis', 'redis-everysec'],
+  'large-scripts': ['redis', 'redis-everysec'],
 } as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
@@ -239,7 +242,7 @@ Workloads in rounds (${protocolNames.join(', ')}):
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks: of a round; cold-publish, partitions, cells, offload; compaction: keys
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks, large-scripts: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)

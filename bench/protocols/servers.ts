@@ -36,7 +36,7 @@ export async function startServers(
 }
 
 async function startMeshmq(workload: ProtocolName, options: BenchOptions): Promise<Server> {
-  const protocol = workload === 'frameworks' ? 'redis' : workload
+  const protocol = workload === 'frameworks' || workload === 'large-scripts' ? 'redis' : workload
   const startedMs = performance.now()
   const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol })
   const startMs = performance.now() - startedMs

@@ -91,6 +91,14 @@ it('frameworks runs BullMQ on the Redis port', async () => {
   expect(rows[0]!.runs[0]!['log entries']).toBeGreaterThan(0)
 })
 
+it('large-scripts measures one call of BullMQ for many jobs', async () => {
+  const { rows } = await bench('large-scripts', '--messages=100')
+  for (const load of ['removeOnComplete', 'flow', 'getDelayed']) {
+    const row = rows.find(({ name }) => name === `large-scripts ${load}, 100 jobs: meshmq`)
+    expect(row!.runs[0]!['per second'], load).toBeGreaterThan(0)
+  }
+})
+
 describe('mixed-sizes', () => {
   it('measures small publishes alone, and beside a client with large messages', async () => {
     const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')
