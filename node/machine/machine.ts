@@ -46,6 +46,7 @@ import { closeSession } from './lifecycle/sessions.ts'
 import { limitUsageOf } from './limit-usage.ts'
 import {
   createState,
+  entryStallMsMax,
   forgetProtocolClients,
   hasExpensivePipeline,
   markSharedNames,
@@ -141,6 +142,11 @@ export class Machine {
 
   isExpensive(data: Uint8Array): boolean {
     return isExpensiveEntry(this.#state, data) || hasExpensivePipeline(this.#state, data)
+  }
+
+  /** The longest that applying this entry may take, if it has a long or reduced attempt. Otherwise 0. */
+  stallMsMax(data: Uint8Array): number {
+    return entryStallMsMax(this.#state, data)
   }
 
   /** How much of each work budget the last decodable entry used. Undefined before the first such entry. */

@@ -56,7 +56,7 @@ export { noteDisruption } from './kafka/rules/rebalance.ts'
 export { releaseBeforePublishes } from './kafka/rules/transactions.ts'
 export { kafkaOf } from './kafka/state/kafka.ts'
 export { raiseDefaultLimits } from './redis/directory.ts'
-export { applyPipeline, hasExpensivePipeline } from './redis/pipeline.ts'
+export { applyPipeline, entryStallMsMax, hasExpensivePipeline } from './redis/pipeline.ts'
 export { markSharedNames } from './redis/rules/key-names.ts'
 export { RedisView } from './redis/view.ts'
 

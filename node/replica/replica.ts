@@ -352,7 +352,7 @@ export class Replica implements StateMachine {
   }
 
   stallMsMax(entry: Entry): number {
-    return entry.type === EntryType.command ? this.machine.redis.stallMsMax(entry.data) : 0
+    return entry.type === EntryType.command ? this.machine.stallMsMax(entry.data) : 0
   }
 
   beforeStall(): void {

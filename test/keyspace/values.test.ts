@@ -99,13 +99,20 @@ describe('a value agrees with its model, is isolated from its clones, and surviv
       (zset, random, grows) => {
         const name = String(random.below(2500))
         strictEqual(zset.scoreOf(name), model.get(name))
+        if (random.chance(0.004) && zset.size > 0) {
+          const start = random.below(zset.size >> 1)
+          const end = start + 1 + random.below(grows ? Math.min(9, zset.size - start) : zset.size - start)
+          const expected = zset.slice(start, end)
+          deepStrictEqual(zset.removeRange(start, end), expected)
+          for (const member of expected) model.delete(member.name)
+        }
         if (!grows) return strictEqual(zset.delete(name), model.delete(name))
         model.set(name, random.pick([random.below(9), random.fraction(), -Infinity, Infinity]))
         zset.set(name, model.get(name)!)
       },
       (zset) => {
         const names = [...model.keys()].sort().sort((a, b) => model.get(a)! - model.get(b)! || 0)
-        strictEqual(zset.bytes, lengthOf(names) + 8 * zset.size)
+        deepStrictEqual([zset.size, zset.bytes], [names.length, lengthOf(names) + 8 * names.length])
         for (const [rank, name] of names.entries()) {
           const member = zset.at(rank)
           strictEqual(member.name, name)

@@ -34,12 +34,8 @@ export function removeRanks(keyspace: Keyspace, key: string, [start, end]: Ranks
   if (start === end) return []
   keyspace.meter.charge(ELEMENT_UNITS * (end - start))
   const zset = keyspace.write(key, 'zset')
-  const members = zset.slice(start, end)
-  for (const { name } of members) {
-    keyspace.meter.chargeBytes(name.length)
-    zset.delete(name)
-  }
-  return members
+  for (const { name } of zset.slice(start, end)) keyspace.meter.chargeBytes(name.length)
+  return zset.removeRange(start, end)
 }
 
 function addOptions(args: Strings): Strings {

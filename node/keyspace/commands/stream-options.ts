@@ -30,8 +30,11 @@ export interface AddOptions {
 }
 
 function writeOptions(args: readonly Argument[], isAdd: boolean): AddOptions {
-  let [bound, limit]: [Pick<Trim, 'length' | 'minId'>?, number?] = []
-  let [creates, isApproximate, i] = [true, false, 2]
+  let bound: Pick<Trim, 'length' | 'minId'> | undefined
+  let limit: number | undefined
+  let creates = true
+  let isApproximate = false
+  let i = 2
   for (; i < args.length; i++) {
     const option = word(args[i])
     const left = args.length - 1 - i

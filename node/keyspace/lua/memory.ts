@@ -20,6 +20,9 @@ const SHORT_STRING_BYTES = 40
 /** The number of slots in the cache of decoded Lua strings (a power of two), and the longest string that it holds. */
 const CACHED_STRINGS = 1024
 const CACHED_STRING_BYTES = 64
+/** The text of a Lua string follows two words: its hash and its length. */
+const HEADER_WORDS = 2
+const COPY_WORDS = HEADER_WORDS + CACHED_STRING_BYTES / 4
 
 export interface Image {
   readonly statics: Uint8Array
@@ -32,6 +35,8 @@ export class Memory {
   readonly floats: Float64Array
   readonly #api: Api
   readonly #strings = new Array<string>(CACHED_STRINGS).fill('')
+  /** The header and the text of each cached string, as they were in the memory. */
+  readonly #copies = new Int32Array(CACHED_STRINGS * COPY_WORDS)
   #scratchUsed = 0
 
   constructor(api: Api) {
@@ -52,21 +57,26 @@ export class Memory {
   }
 
   /**
-   * Reads a string. Scripts pass the same commands, keys and fields again and again, so short strings are cached by
-   * Lua's `hash` of them. The bytes are always compared, so the cache cannot change a result.
+   * Reads the text at `address`, which belongs to a Lua string. Scripts pass the same commands, keys and fields again and
+   * again, so short strings are cached by Lua's hash of them. The bytes are always compared, a word at a time, so the
+   * cache cannot change a result.
    */
-  text(address: number, length: number, hash: number): string {
-    const { bytes } = this
-    const slot = hash & (CACHED_STRINGS - 1)
-    const cached = this.#strings[slot]!
-    if (cached.length === length) {
-      let equal = 0
-      while (equal < length && cached.charCodeAt(equal) === bytes[address + equal]) equal++
-      if (equal === length) return cached
+  text(address: number, length: number): string {
+    if (length > CACHED_STRING_BYTES) return this.bytes.toString('latin1', address, address + length)
+    const { words } = this
+    const copies = this.#copies
+    const from = (address >> 2) - HEADER_WORDS
+    const slot = words[from]! & (CACHED_STRINGS - 1)
+    const to = slot * COPY_WORDS
+    // The last word may reach beyond the text, which at worst causes a needless miss.
+    const count = HEADER_WORDS + ((length + 3) >> 2)
+    let i = 0
+    while (i < count && copies[to + i] === words[from + i]) i++
+    if (i < count) {
+      for (; i < count; i++) copies[to + i] = words[from + i]!
+      this.#strings[slot] = this.bytes.toString('latin1', address, address + length)
     }
-    const text = bytes.toString('latin1', address, address + length)
-    if (length <= CACHED_STRING_BYTES) this.#strings[slot] = text
-    return text
+    return this.#strings[slot]!
   }
 
   /**

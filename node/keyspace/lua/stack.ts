@@ -14,7 +14,6 @@ const Offset = {
   threshold: 64,
   allocated: 68,
   type: 8,
-  hash: 8,
   length: 12,
   text: 16,
   marked: 5,
@@ -94,7 +93,7 @@ export class Stack {
     const address = this.memory.word(this.#slot(index))
     const length = this.memory.word(address + Offset.length) >>> 0
     this.charge(Cost.value + (length >>> 2))
-    return this.memory.text(address + Offset.text, length, this.memory.word(address + Offset.hash))
+    return this.memory.text(address + Offset.text, length)
   }
 
   /** Returns a Lua string's bytes as a view of the interpreter's memory, valid while the string is on the stack. */

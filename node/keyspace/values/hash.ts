@@ -9,8 +9,8 @@ import {
   endOfField,
   FIELD_HEADER_BYTES,
   type Field,
+  fieldHeader,
   findField,
-  packField,
   unpackFields,
   valueAt,
 } from './packed-fields.ts'
@@ -102,7 +102,8 @@ export class HashValue implements CollectionValue {
       const rest = isNew ? '' : content.slice(endOfField(content, at))
       const length = at + FIELD_HEADER_BYTES + name.length + value.length + rest.length
       if (length <= PACKED_BYTES_MAX && this.#size + Number(isNew) <= PACKED_FIELDS_MAX) {
-        this.#content = detached(content.slice(0, at) + packField(name, value) + rest)
+        // Like `detached`, `join` creates a flat string.
+        this.#content = [content.slice(0, at), fieldHeader(name, value), name, value, rest].join('')
         this.#size += Number(isNew)
         return isNew
       }

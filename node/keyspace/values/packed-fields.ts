@@ -7,10 +7,8 @@ export type Field = readonly [name: string, value: string]
 
 export const FIELD_HEADER_BYTES = 4
 
-export function packField(name: string, value: string): string {
-  return (
-    String.fromCharCode(name.length >> 8, name.length & 0xff, value.length >> 8, value.length & 0xff) + name + value
-  )
+export function fieldHeader(name: string, value: string): string {
+  return String.fromCharCode(name.length >> 8, name.length & 0xff, value.length >> 8, value.length & 0xff)
 }
 
 /** Returns the offset of the field, or the string's length if the field is missing. */

@@ -8,6 +8,8 @@ export interface Scored {
   readonly score: number
 }
 
+type Entry = Member & Scored
+
 const SCORE_BYTES = 8
 const EMPTY_HEAP_BYTES = 860
 const MEMBER_HEAP_BYTES = 130
@@ -17,13 +19,13 @@ export function byScore(a: Scored, b: Scored): number {
 }
 
 export class SortedSetValue implements CollectionValue {
-  readonly #members: RankedTree<Member, Scored>
-  readonly #ranking: RankedTree<Scored>
+  #members: RankedTree<Member, Entry>
+  readonly #ranking: RankedTree<Entry>
   #bytes = 0
 
   constructor(
-    members: RankedTree<Member, Scored> = RankedTree.orderedBy(byHash),
-    ranking: RankedTree<Scored> = RankedTree.orderedBy(byScore),
+    members: RankedTree<Member, Entry> = RankedTree.orderedBy(byHash),
+    ranking: RankedTree<Entry> = RankedTree.orderedBy<Entry>(byScore),
   ) {
     this.#members = members
     this.#ranking = ranking
@@ -82,6 +84,20 @@ export class SortedSetValue implements CollectionValue {
     this.#ranking.delete(old)
     this.#bytes -= name.length + SCORE_BYTES
     return true
+  }
+
+  /** Removes a range of ranks, and returns its members. */
+  removeRange(start: number, end: number): Scored[] {
+    const removed = this.#ranking.slice(start, end, (entry) => entry)
+    this.#ranking.removeRange(start, end)
+    for (const { name } of removed) this.#bytes -= name.length + SCORE_BYTES
+    if (removed.length <= this.#ranking.size) for (const entry of removed) this.#members.delete(entry)
+    else {
+      // Indexing the remaining members again is less work.
+      this.#members = RankedTree.orderedBy(byHash)
+      for (const [entry] of this.#ranking.entries()) this.#members.set(entry, entry)
+    }
+    return removed
   }
 
   /** Once `isBefore` is false for a member, it must be false for all later members. */

@@ -38,9 +38,10 @@ export class NameIndex {
   delete(name: string): void {
     this.#sorted.delete(name)
     const key = treeKeyOf(hashOfName(name))
-    const names = this.#tree.get(key)!
-    if (typeof names === 'string' || names.size === 1) this.#tree.delete(key)
-    else names.delete(name)
+    this.#tree.editRange(key, key, true, (_, names) => {
+      if (typeof names !== 'string') names.delete(name)
+      return { delete: typeof names === 'string' || names.size === 0 }
+    })
   }
 
   /** Yields the sorted names that have the prefix, without those before `first`. */

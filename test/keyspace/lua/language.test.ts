@@ -34,6 +34,14 @@ describe('a script', () => {
     expect(evaluate(`return ${expression}`)).toStrictEqual(expected)
   })
 
+  it('passes the right strings if their hashes are equal, or if the collector has reused their memory', () => {
+    expect(evaluate("return {'key:ahF', 'key:ah7', 'key:ahF'}")).toEqual(['key:ahF', 'key:ah7', 'key:ahF'])
+    const push = "redis.call('rpush', 'l', ('x'):rep(i % 70) .. i) collectgarbage()"
+    expect(evaluate(`for i = 1, 200 do ${push} end return redis.call('lrange', 'l', 0, -1)`)).toEqual(
+      Array.from({ length: 200 }, (_, i) => 'x'.repeat((i + 1) % 70) + (i + 1)),
+    )
+  })
+
   it('gets replies in the protocol that it has chosen', () => {
     expect(evaluate(`${DATA} ${READS}`)).toBe('[["f","v"],"1.5",["m"],"false"]')
     expect(evaluate(`${DATA} redis.setresp(3) ${READS}`)).toBe(

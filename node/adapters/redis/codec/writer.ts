@@ -58,6 +58,7 @@ export class ReplyWriter {
 
   write(reply: Reply): void {
     if (typeof reply === 'string') this.#bulk(reply)
+    else if (Array.isArray(reply)) this.#items(reply)
     else if (reply instanceof Uint8Array) this.#bulk(reply)
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.#ascii(`:${reply}\r\n`)
     else if (reply === null) this.#ascii(this.version === 3 ? '_\r\n' : '$-1\r\n')
@@ -71,10 +72,11 @@ export class ReplyWriter {
     else if (reply instanceof Numeral) this.#numeral(reply)
     else if (typeof reply === 'boolean')
       this.#ascii(this.version === 3 ? `#${reply ? 't' : 'f'}\r\n` : `:${Number(reply)}\r\n`)
-    else {
-      this.array(reply.length)
-      for (const item of reply) this.write(item)
-    }
+  }
+
+  #items(items: readonly Reply[]): void {
+    this.array(items.length)
+    for (const item of items) this.write(item)
   }
 
   #error({ text }: ErrorReply): void {
@@ -103,9 +105,9 @@ export class ReplyWriter {
     const isNested = kind === 'rows' && this.version === 2
     if (kind !== 'sequence' && this.version === 3) this.#ascii(`${MARKS[kind]}${items.length / (hasPairs ? 2 : 1)}\r\n`)
     else if (kind !== 'sequence') this.array(items.length / (isNested ? 2 : 1))
-    for (const [i, item] of items.entries()) {
+    for (let i = 0; i < items.length; i++) {
       if (isNested && i % 2 === 0) this.array(2)
-      this.write(item)
+      this.write(items[i]!)
     }
   }
 
@@ -115,19 +117,25 @@ export class ReplyWriter {
   }
 
   #bulk(value: string | Uint8Array, mark = '$'): void {
-    if (typeof value === 'string' && value.length <= 64 && Buffer.byteLength(value, this.#encoding) === value.length) {
-      this.#ascii(`${mark}${value.length}\r\n${value}\r\n`)
-      return
-    }
-    const bytes = typeof value === 'string' ? Buffer.from(value, this.#encoding) : value
-    this.#ascii(`${mark}${bytes.length}\r\n`)
-    this.#bytes(bytes)
+    const content = typeof value === 'string' && !this.#isShort(value) ? Buffer.from(value, this.#encoding) : value
+    this.#ascii(`${mark}${content.length}\r\n`)
+    if (typeof content === 'string') this.#ascii(content)
+    else this.#bytes(content)
     this.#ascii('\r\n')
   }
 
+  /** Whether the text has one byte for each character, and a loop copies it faster than a call into Node. */
+  #isShort(text: string): boolean {
+    return text.length <= 64 && (this.#encoding === 'latin1' || Buffer.byteLength(text) === text.length)
+  }
+
   #ascii(text: string): void {
-    this.#reserve(text.length)
-    for (let i = 0; i < text.length; i++) this.#buffer[this.#end++] = text.charCodeAt(i)
+    const { length } = text
+    this.#reserve(length)
+    const buffer = this.#buffer
+    const start = this.#end
+    for (let i = 0; i < length; i++) buffer[start + i] = text.charCodeAt(i)
+    this.#end = start + length
   }
 
   #bytes(bytes: Uint8Array): void {

@@ -93,20 +93,17 @@ export class Drafts {
       const isCopy = typeof value === 'string' && value !== row?.value
       const growth = heapOf(name, value) - (isCopy ? 0 : heapOf(name, row?.value))
       // A key that was only read or deleted still has a draft, and nothing is freed before the commit.
-      draft.measuredBytes = this.byName.get(name) === draft ? Math.max(growth, DRAFT_BYTES + name.length) : 0
+      draft.measuredBytes = Math.max(growth, DRAFT_BYTES + name.length)
       this.#measuredBytes += draft.measuredBytes
     }
     return this.#measuredBytes
   }
 
-  /** Forgets the draft of a key that was only looked up. */
-  dropIfUnchanged(name: string): void {
-    const { isChanged, isWritten } = this.byName.get(name)!
-    if (!isChanged && !isWritten) this.byName.delete(name)
-  }
-
-  /** Returns the transaction's working copy of a key. A collection that was emptied has no value. */
-  get(name: string, meter: Meter): Draft {
+  /**
+   * Returns the transaction's working copy of a key. A collection that was emptied has no value. Without `keepsMissing`,
+   * the new draft of a missing key is not kept, and must not be changed.
+   */
+  get(name: string, meter: Meter, keepsMissing = true): Draft {
     const known = this.byName.get(name)
     if (known !== undefined) {
       if (known.measuredBytes > 0) this.#unmeasured.push(known)
@@ -117,6 +114,7 @@ export class Drafts {
     meter.charge(ELEMENT_UNITS)
     if (this.#excluded?.has(name)) throw new Interruption({ resident: name })
     const draft = this.#load(name)
+    if (!keepsMissing && draft.value === undefined && draft.logged === undefined) return draft
     this.byName.set(name, draft)
     this.#unmeasured.push(draft)
     const { value, expiresMs } = draft

@@ -379,11 +379,11 @@ export class TransactionKeyspace implements Keyspace {
   }
 
   delete(key: string): boolean {
-    const existed = this.exists(key)
-    this.expire(key, Number.NEGATIVE_INFINITY)
     // Scripts delete many keys that rarely exist. Their drafts would take most of a long attempt's memory.
-    if (!existed && this.#budget.steps === 'commands') this.drafts.dropIfUnchanged(this.#nameOf(key))
-    return existed
+    const draft = this.drafts.get(this.#nameOf(key), this.meter, this.#budget.steps !== 'commands')
+    if (!isPresent(draft)) return false
+    this.#setExpiry(draft, Number.NEGATIVE_INFINITY)
+    return true
   }
 
   #checkListing(): void {

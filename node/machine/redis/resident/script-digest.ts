@@ -35,9 +35,10 @@ export class ScriptDigest implements DigestAt {
 
 /** Adds a reply, or a command's arguments, to a hash. The wording of errors is left out, so that it may change. */
 export function hashReply(hash: number, reply: Reply): number {
+  if (typeof reply === 'string') return hashText(hash, reply)
   if (reply === null || reply instanceof ErrorReply) return mix(hash, reply === null ? -1 : -2)
   if (typeof reply !== 'object') return hashText(hash, String(reply))
-  if ('text' in reply) return hashText(hash, reply.text)
+  if (!Array.isArray(reply) && 'text' in reply) return hashText(hash, reply.text)
   const items = reply instanceof Aggregate ? reply.items : (reply as readonly Reply[])
   let result = mix(hash, items.length)
   for (let i = 0; i < items.length; i++) result = hashReply(result, items[i]!)
