@@ -3,7 +3,15 @@ import { amongQueues, publishAndConsume, publishSequentially, request } from './
 import { clusterWorkload } from './cluster.ts'
 import { deliverFrames, publishFrames } from './codecs.ts'
 import { machineWorkload } from './machine.ts'
-import { kafkaFetch, kafkaProduce, redisScript, redisSet, sqsSendReceiveDelete } from './protocols.ts'
+import {
+  kafkaFetch,
+  kafkaProduce,
+  redisLargeScript,
+  redisScript,
+  redisSet,
+  SCRIPT_JOBS,
+  sqsSendReceiveDelete,
+} from './protocols.ts'
 import type { Workload } from './workload.ts'
 
 export const workloads: Readonly<Record<string, Workload>> = {
@@ -33,5 +41,6 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),
   'Redis, a Lua script on 10 connections': clusterWorkload(3, 300, redisScript),
+  'Redis, a large script on one node': clusterWorkload(1, 10 * SCRIPT_JOBS, redisLargeScript),
   'SQS, send, receive and delete on 10 connections': clusterWorkload(3, 300, sqsSendReceiveDelete),
 }

@@ -108,6 +108,33 @@ export const redisScript: Handle = async ({ leader }) => {
   return onEach(connections, (connection) => connection.call(['EVALSHA', sha, '3', 'id', 'jobs', 'due', BODY]))
 }
 
+/** The jobs of one large script. They are enough to exceed a short attempt (ADR 67). */
+export const SCRIPT_JOBS = 2_500
+const ADD_JOBS = `for id = 1, ARGV[1] do
+  redis.call('HSET', 'job:' .. id, 'name', 'mail', 'data', ARGV[2])
+  redis.call('ZADD', 'completed', id, id)
+end
+return 0`
+/** Removes all finished jobs but one, as BullMQ does. Most of the keys that it deletes do not exist. */
+const REMOVE_JOBS = `for _, id in ipairs(redis.call('ZREVRANGE', 'completed', 1, -1)) do
+  local key = 'job:' .. id
+  redis.call('HGET', key, 'parent')
+  redis.call('DEL', key, key .. ':logs', key .. ':children', key .. ':processed', key .. ':failed', key .. ':lock')
+end
+return redis.call('ZREMRANGEBYRANK', 'completed', 0, -2)`
+
+/** Each message is a job, which one script adds and another removes. */
+export const redisLargeScript: Handle = async ({ leader }) => {
+  const connection = openRedis(leader)[0]!
+  return async (messages) => {
+    for (let i = 0; i < messages / SCRIPT_JOBS; i++) {
+      await connection.call(['EVAL', ADD_JOBS, '0', `${SCRIPT_JOBS}`, BODY])
+      const removed = await connection.call(['EVAL', REMOVE_JOBS, '0'])
+      if (Number(removed) !== SCRIPT_JOBS - 1) throw new Error(`a script has removed ${removed} of ${SCRIPT_JOBS} jobs`)
+    }
+  }
+}
+
 /** Each message is sent, received and deleted by single calls. */
 export const sqsSendReceiveDelete: Handle = async ({ leader }) => {
   const sockets = connectTo(sqs({ ...servicesOf(leader), options: {} }), leader, CONNECTIONS)

@@ -83,6 +83,7 @@ function writeRow(context: ApplyContext, stream: Stream, partition: Partition, k
   const { streamTotals, timeMs, wallMs } = context.state
   const compacted = partition.compacted!
   const offset = partition.takeOffset()
+  const deleted = value === undefined ? compacted.get(key) : undefined
   streamTotals.countCompacted(stream, compacted, -1)
   if (value !== undefined) {
     const { index, position, bytes, isTombstone, timestampMs, expiresMs, quotaOwner } = value
@@ -102,9 +103,9 @@ function writeRow(context: ApplyContext, stream: Stream, partition: Partition, k
       writer: value.writer ?? writerIn(context.state, stream),
       value: value.value,
     })
-  } else if (isHidden(compacted.get(key)?.value)) {
-    compacted.drop(compacted.get(key)!)
-  } else if (compacted.get(key) !== undefined) {
+  } else if (isHidden(deleted?.value)) {
+    compacted.drop(deleted!)
+  } else if (deleted !== undefined) {
     // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
     compacted.add({
       offset,
