@@ -5,7 +5,6 @@ import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../p
 import type { Server } from '../protocols/servers.ts'
 import { RedisConnection } from '../redis/connection.ts'
 import { startPeer } from '../redis/workload.ts'
-import { cpuSeconds } from '../stats/system.ts'
 
 const JOBS_PER_FILL = 1_000
 const DAY_MS = 86_400_000
@@ -99,12 +98,9 @@ async function runRound(server: Server, id: string, load: string, jobs: number):
   async function measure<Result>(call: () => Promise<Result>): Promise<Result> {
     let result: Result
     phase = await measurePhase(server, async () => {
-      const before = server.pids.map((pid) => cpuSeconds([pid]))
       const startMs = performance.now()
       result = await call()
-      const seconds = (performance.now() - startMs) / 1000
-      const busiest = Math.max(...server.pids.map((pid, i) => cpuSeconds([pid]) - before[i]!))
-      return { count: jobs, seconds, totals: { 'busiest node CPU µs': busiest * 1e6 } }
+      return { count: jobs, seconds: (performance.now() - startMs) / 1000 }
     })
     return result!
   }

@@ -33,9 +33,9 @@ export function membersReply(
 export function removeRanks(keyspace: Keyspace, key: string, [start, end]: Ranks): Scored[] {
   if (start === end) return []
   keyspace.meter.charge(ELEMENT_UNITS * (end - start))
-  const zset = keyspace.write(key, 'zset')
-  for (const { name } of zset.slice(start, end)) keyspace.meter.chargeBytes(name.length)
-  return zset.removeRange(start, end)
+  const members = keyspace.write(key, 'zset').removeRange(start, end)
+  for (const { name } of members) keyspace.meter.chargeBytes(name.length)
+  return members
 }
 
 function addOptions(args: Strings): Strings {

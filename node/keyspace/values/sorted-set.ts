@@ -89,14 +89,18 @@ export class SortedSetValue implements CollectionValue {
   /** Removes a range of ranks, and returns its members. */
   removeRange(start: number, end: number): Scored[] {
     const removed = this.#ranking.slice(start, end, (entry) => entry)
-    this.#ranking.removeRange(start, end)
     for (const { name } of removed) this.#bytes -= name.length + SCORE_BYTES
-    if (removed.length <= this.#ranking.size) for (const entry of removed) this.#members.delete(entry)
-    else {
-      // Indexing the remaining members again is less work.
-      this.#members = RankedTree.orderedBy(byHash)
-      for (const [entry] of this.#ranking.entries()) this.#members.set(entry, entry)
+    if (2 * removed.length <= this.size) {
+      for (const entry of removed) {
+        this.#members.delete(entry)
+        this.#ranking.delete(entry)
+      }
+      return removed
     }
+    // Indexing the remaining members again is less work.
+    this.#ranking.removeRange(start, end)
+    this.#members = RankedTree.orderedBy(byHash)
+    for (const [entry] of this.#ranking.entries()) this.#members.set(entry, entry)
     return removed
   }
 
