@@ -30,7 +30,7 @@ import { othersOf } from './commands/streams.ts'
 import { residentBytes } from './directory.ts'
 import { isRequeue, pushedJobIdOf } from './frameworks/index.ts'
 import { KeyInspector } from './inspector.ts'
-import { entryStallMsMax, stallMsMaxOf } from './pipeline.ts'
+import { stallMsMaxOf } from './pipeline.ts'
 import { budgetOf } from './resident/budgets.ts'
 import { formOf, isFrozen } from './resident/forms.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
@@ -265,11 +265,6 @@ export class RedisView {
   get longAttemptLimits(): { totalUnits: number; bytes: number; stallMsMax: number } {
     const { totalUnits, bytes } = budgetOf(this.#state, 'long')
     return { totalUnits, bytes, stallMsMax: stallMsMaxOf(this.#state, 'long') }
-  }
-
-  /** The longest that applying this entry may take, if it has a long or reduced attempt. Otherwise 0. */
-  stallMsMax(entry: Uint8Array): number {
-    return entryStallMsMax(this.#state, entry)
   }
 
   failingScripts(wallMs: number): FailingScript[] {
