@@ -20,13 +20,14 @@ export function formatComparison(
 ): string {
   const own = comparisons[0]?.brokers[0]?.name ?? ''
   const hasBytes = comparisons.some(({ brokers }) => brokers.some(({ runs }) => runs.some((run) => 'MB/s' in run)))
-  const further = [...(hasBytes ? ['MB/s'] : []), 'node CPU s/M', 'node MB']
+  const further = [...(hasBytes ? ['MB/s'] : []), 'node CPU s/M', 'busiest CPU s/M', 'node MB']
   const columns = ['', '', 'median (least–most)', `${own} is`, ...further]
   let text = `\n${line(columns)}${line(columns.map(() => '---'))}`
   for (const comparison of comparisons) text += linesOf(comparison, further)
   text += `
 Ratios are above 1 where ${own} is ahead: for rates, its median divided by the peer's; for times, the peer's median
-divided by its own. CPU seconds per million messages, and memory, are those of all three nodes together.
+divided by its own. CPU seconds are per million messages, for all three nodes together and for the busiest one. Memory is
+that of all three.
 
 A publish is confirmed when:
 

@@ -1,6 +1,6 @@
 /** Measures a load on several servers, which take turns round by round. So a slow period affects all of them equally. */
 import type { BenchOptions, ProtocolName } from '../options.ts'
-import { cpuSeconds, totalResidentBytes } from '../stats/system.ts'
+import { cpuFigures, meterCpu, type NodeCpu, totalResidentBytes, withPeakBytes } from '../stats/system.ts'
 import type { Figures, Row } from '../workloads/workload.ts'
 import { type Server, type StartPeer, startServers } from './servers.ts'
 
@@ -15,7 +15,9 @@ export interface Work {
 
 /** The same, with what it has cost the server. */
 export interface Phase extends Work {
-  readonly cpuSeconds: number
+  readonly cpu: NodeCpu
+  /** The peak of the memory of all nodes together. */
+  readonly nodeBytes: number
   readonly logEntries: number
 }
 
@@ -36,9 +38,9 @@ export interface ProtocolWorkload {
 export async function measurePhase(server: Server, run: () => Promise<Work>): Promise<Phase> {
   const logEntries = async () => (await server.logEntries?.()) ?? Number.NaN
   const entriesBefore = await logEntries()
-  const cpuBefore = cpuSeconds(server.pids)
-  const work = await run()
-  return { ...work, cpuSeconds: cpuSeconds(server.pids) - cpuBefore, logEntries: (await logEntries()) - entriesBefore }
+  const cpu = meterCpu(server.pids)
+  const [work, nodeBytes] = await withPeakBytes(server.pids, run)
+  return { ...work, cpu: cpu(), nodeBytes, logEntries: (await logEntries()) - entriesBefore }
 }
 
 /**
@@ -123,10 +125,14 @@ function figuresOf(byServer: readonly (readonly Phase[])[]): Figures[] {
   const rates = byServer.map((rounds) => 1 / perItem(rounds, ({ seconds }) => seconds))
   return byServer.map((rounds, i) => {
     const totals = Object.keys(rounds[0]!.totals ?? {})
+    // The busiest node is that of each round, since a peer may choose another leader for each topic.
+    const cpu = { total: sum(rounds, (it) => it.cpu.total), busiest: sum(rounds, (it) => it.cpu.busiest) }
+    const count = sum(rounds, (it) => it.count)
     return {
       'per second': rates[i]!,
       'meshmq is': i === 0 ? Number.NaN : rates[0]! / rates[i]!,
-      'node CPU s/M': perItem(rounds, ({ cpuSeconds }) => cpuSeconds) * 1e6,
+      ...cpuFigures(cpu, count),
+      'node MB': Math.max(...rounds.map(({ nodeBytes }) => nodeBytes)) / 1e6,
       'log entries': perItem(rounds, ({ logEntries }) => logEntries),
       ...Object.fromEntries(totals.map((name) => [name, perItem(rounds, (phase) => phase.totals![name]!)])),
     }

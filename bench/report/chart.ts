@@ -8,6 +8,7 @@ const sections: readonly (readonly [title: string, rows: readonly ReportRow[]])[
   ['SQS calls, against ElasticMQ', groups.sqs],
   ['Redis commands, against Redis', groups.redis],
   ['Job frameworks, against Redis', groups.frameworks],
+  ['Large scripts, against Redis', groups.scripts],
   ['AMQP clients, against RabbitMQ', groups.amqp],
   ["meshmq's SDK, throughput", groups.sdk],
   ["meshmq's SDK, latency", groups.latency],

@@ -40,9 +40,9 @@ export function valuesOf(results: Results, { id }: ReportRow, broker: string, fi
   return (results[id]?.[broker] ?? []).map((run) => run[figure] ?? Number.NaN)
 }
 
-/** The ratio of the medians, which is above 1 where meshmq is faster. NaN unless both brokers were measured. */
+/** The ratio of the medians, which is above 1 where meshmq is better. NaN unless both brokers were measured. */
 export function ratioOf(results: Results, row: ReportRow, peer: string): number {
   const medianOf = (broker: string) => median(valuesOf(results, row, broker, row.compared))
   const ratio = medianOf('meshmq') / medianOf(peer)
-  return row.compared.endsWith(' ms') ? 1 / ratio : ratio
+  return / (ms|MB)$/.test(row.compared) ? 1 / ratio : ratio
 }

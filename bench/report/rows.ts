@@ -19,7 +19,7 @@ export interface ReportRow {
   readonly name: string
   /** The load to select with the command's `--only`, if the command has several. */
   readonly load?: string
-  /** The figure by which brokers are compared. A time is better if it is lower, a rate if it is higher. */
+  /** The figure by which brokers are compared. A time or a size is better if it is lower, a rate if it is higher. */
   readonly compared: string
 }
 
@@ -36,10 +36,13 @@ const QUEUES = ['nats', 'rabbitmq', 'redis']
 const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], since: '0.4.0', minutesMax: 36 }
 const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], since: '0.4.0', minutesMax: 8 }
 const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], since: '0.3.0', minutesMax: 12 }
-/** Earlier releases cannot run these two. */
-const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], minutesMax: 4 }
+const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], since: '0.5.0', minutesMax: 4 }
 /** V8 needs about 30,000 jobs to optimize the code that runs scripts. */
-const frameworks: Command = { args: 'frameworks --warm-up=45', peers: ['redis'], minutesMax: 24 }
+const frameworks: Command = { args: 'frameworks --warm-up=45', peers: ['redis'], since: '0.5.0', minutesMax: 24 }
+/** Releases up to 0.5.0 refuse scripts of these sizes. */
+const largeScripts: Command = { args: 'large-scripts', peers: ['redis'], since: '0.6.0', minutesMax: 8 }
+/** The time of a start depends on the moment of the kill, so it has more runs. */
+const start: Command = { args: 'start --secs=12 --reps=5', peers: [], minutesMax: 12 }
 const replay: Command = {
   args: 'replay --size=1024 --backlog=200000',
   peers: ['redis'],
@@ -63,6 +66,12 @@ const throughput: Command = {
   since: '0.3.0',
   minutesMax: 20,
 }
+const sizes: Command = {
+  args: 'publish --size=1024,65536 --window=500 --warm-up=1 --reuse',
+  peers: QUEUES,
+  since: '0.4.0',
+  minutesMax: 12,
+}
 const publishers: Command = {
   args: 'publishers --warm-up=4 --slices=4',
   peers: ['nats', 'redis'],
@@ -76,10 +85,10 @@ const requests: Command = {
   minutesMax: 12,
 }
 const latency: Command = {
-  args: 'publish-latency --warm-up=8 --slices=4',
+  args: 'publish-latency --warm-up=30 --slices=4',
   peers: QUEUES,
   since: '0.3.0',
-  minutesMax: 8,
+  minutesMax: 12,
 }
 /** Each run needs a new cluster, and RabbitMQ takes too long to start. */
 const cold: Command = { args: 'cold-publish', peers: ['nats', 'redis'], minutesMax: 6 }
@@ -153,6 +162,12 @@ const frameworkRows = [
   loadRow('celery', 'Celery, with results', frameworks, 'Celery with results, 128 B'),
 ]
 
+const scriptRows = [
+  loadRow('script-remove', 'Delete 50,000 finished jobs', largeScripts, 'removeOnComplete, 50000 jobs'),
+  loadRow('script-flow', 'Add a flow of 6,000 children', largeScripts, 'flow, 6000 jobs'),
+  loadRow('script-delayed', 'Get 15,000 delayed jobs', largeScripts, 'getDelayed, 15000 jobs'),
+]
+
 const PUBLISH = 'publish 128 B, 1000 in flight'
 const CONSUME = 'publish-consume 128 B, 1000 in flight'
 const amqpRows = [
@@ -163,6 +178,8 @@ const amqpRows = [
 const request = (inFlight: number, distance: string) => `request-reply 128 B, ${inFlight} in flight, ${distance}`
 const sdkRows = [
   row('sdk-publish-window', 'Publish', throughput, PUBLISH),
+  row('sdk-publish-1k', 'Publish, 1 KiB', sizes, 'publish 1024 B, 500 in flight'),
+  row('sdk-publish-64k', 'Publish, 64 KiB', sizes, 'publish 65536 B, 500 in flight'),
   row('sdk-consume', 'Publish and consume', throughput, CONSUME),
   row('sdk-publishers', '64 publishers', publishers, 'publishers 128 B, 64 in flight'),
   row('sdk-requests-1', 'Requests, one node', requests, request(64, 'same node'), 'requests/s'),
@@ -183,6 +200,10 @@ const memoryRows = [
   row('memory-64k', '64 KiB', memory, 'memory, publish-consume 65536 B, 500 in flight', 'peak MB'),
 ]
 
+const frameworkMemoryRows = [{ ...frameworkRows[0]!, id: 'bullmq-memory', compared: 'node MB' }]
+
+const startRows = [row('start', '500,000 jobs', start, 'start, 500000 jobs', 'start ms')]
+
 const failoverRows = [row('failover', 'Leader killed', failover, 'failover 128 B, 100 in flight', 'stall ms')]
 
 export const groups = {
@@ -190,10 +211,13 @@ export const groups = {
   sqs: sqsRows,
   redis: redisRows,
   frameworks: frameworkRows,
+  scripts: scriptRows,
   amqp: amqpRows,
   sdk: sdkRows,
   latency: latencyRows,
   memory: memoryRows,
+  frameworkMemory: frameworkMemoryRows,
+  start: startRows,
   failover: failoverRows,
 }
 
@@ -206,10 +230,13 @@ export const commands: readonly Command[] = [
   redis,
   hashes,
   frameworks,
+  largeScripts,
+  start,
   replay,
   memory,
   amqp,
   throughput,
+  sizes,
   publishers,
   requests,
   latency,

@@ -5,7 +5,7 @@ import { groups, peerTitles, type ReportRow } from './rows.ts'
 
 type Column = readonly [title: string, cell: (row: ReportRow) => string]
 
-const CPU = 'node CPU s/M'
+const CPU_FIGURES = ['node CPU s/M', 'busiest CPU s/M']
 
 /** Returns the page with new tables. Throws if a marker names no table. */
 export function fillTables(page: string, results: Results): string {
@@ -26,13 +26,16 @@ function tablesOf(results: Results): Record<string, string> {
     title,
     (row) => formatRuns(valuesOf(results, row, broker, figure ?? row.compared)),
   ]
-  const medians = (title: string, broker: string, figure: string): Column => [
+  const medians = (title: string, broker: string, ...figures: string[]): Column => [
     title,
-    (row) => formatFigure(median(valuesOf(results, row, broker, figure))),
+    (row) => {
+      const cells = figures.map((figure) => formatFigure(median(valuesOf(results, row, broker, figure))))
+      return cells[0] === '-' ? '-' : cells.join(' / ')
+    },
   ]
   const compared = (rows: readonly ReportRow[]) => brokersIn(rows).map((broker) => runs(titleOf(broker), broker))
   const cpu = (rows: readonly ReportRow[], prefix = '') =>
-    brokersIn(rows).map((broker) => medians(prefix + titleOf(broker), broker, CPU))
+    brokersIn(rows).map((broker) => medians(prefix + titleOf(broker), broker, ...CPU_FIGURES))
   const withCpu = (title: string, rows: readonly ReportRow[]) =>
     table(title, rows, [...compared(rows), ...cpu(rows, 'CPU, ')])
   const compressed = groups.kafka.filter(({ label }) => label.includes('JSON'))
@@ -51,14 +54,22 @@ function tablesOf(results: Results): Record<string, string> {
     sqs: withCpu('Messages per second', groups.sqs),
     redis: withCpu('Commands per second', groups.redis),
     frameworks: withCpu('Jobs per second', groups.frameworks),
+    scripts: withCpu('Jobs per second', groups.scripts),
     amqp: withCpu('Messages per second', groups.amqp),
     sdk: table('Per second', groups.sdk, compared(groups.sdk)),
     'sdk-cpu': table('CPU seconds per million', groups.sdk, cpu(groups.sdk)),
     latency: table('Median latency, ms', groups.latency, compared(groups.latency)),
+    'latency-cpu': table('CPU seconds per million', groups.latency, cpu(groups.latency)),
     memory: table('Message size', groups.memory, [
       runs('Messages per second', 'meshmq', 'msgs/s'),
       runs('Before, MB', 'meshmq', 'fresh MB'),
       runs('Peak, MB', 'meshmq'),
+    ]),
+    'framework-memory': table('Peak, MB', groups.frameworkMemory, compared(groups.frameworkMemory)),
+    start: table('', groups.start, [
+      runs('Start, ms', 'meshmq'),
+      runs('Of which replay, ms', 'meshmq', 'replay ms'),
+      runs('CPU seconds', 'meshmq', 'CPU s'),
     ]),
     failover: table('', groups.failover, [
       runs('Longest pause, ms', 'meshmq'),

@@ -24,6 +24,27 @@ export function cpuSeconds(pids: readonly number[]): number {
   return ticks / TICKS_PER_SECOND
 }
 
+/** The CPU seconds of a broker's nodes in some interval. */
+export interface NodeCpu {
+  readonly total: number
+  /** Those of the node that took the most. */
+  readonly busiest: number
+}
+
+/** Returns a function that measures the nodes' CPU time since this call. */
+export function meterCpu(pids: readonly number[]): () => NodeCpu {
+  const before = pids.map((pid) => cpuSeconds([pid]))
+  return () => {
+    const seconds = pids.map((pid, i) => cpuSeconds([pid]) - before[i]!)
+    return { total: seconds.reduce((sum, each) => sum + each, 0), busiest: Math.max(...seconds) }
+  }
+}
+
+/** The columns for the CPU time that `count` messages or calls have taken. */
+export function cpuFigures({ total, busiest }: NodeCpu, count: number): Record<string, number> {
+  return { 'node CPU s/M': (total / count) * 1e6, 'busiest CPU s/M': (busiest / count) * 1e6 }
+}
+
 /**
  * How long the process's main thread was runnable but waited for a core, in milliseconds. A high value means that
  * other processes keep the machine busy.
@@ -45,6 +66,20 @@ export function residentBytes(pid: number): number {
 
 export function totalResidentBytes(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + residentBytes(pid), 0)
+}
+
+const MEMORY_SAMPLE_MS = 100
+
+/** Calls `run`, and returns its result with the peak of the processes' total resident memory meanwhile. */
+export async function withPeakBytes<T>(pids: readonly number[], run: () => Promise<T>): Promise<[T, number]> {
+  let peakBytes = 0
+  const sample = () => {
+    peakBytes = Math.max(peakBytes, totalResidentBytes(pids))
+  }
+  const sampling = setInterval(sample, MEMORY_SAMPLE_MS).unref()
+  const result = await run().finally(() => clearInterval(sampling))
+  sample()
+  return [result, peakBytes]
 }
 
 export interface MachineTime {

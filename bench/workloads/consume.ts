@@ -2,9 +2,11 @@
  * `publish-consume` and `fan-out`: a publisher, and a consumer process that acknowledges every message, from one queue
  * or from five queues with the same topic. The time runs from the first publish to the last confirmed acknowledgement.
  */
+
 import { type FeatureName, featureOf } from '../features.ts'
 import type { BenchOptions } from '../options.ts'
 import { timeoutFor } from '../roles/role-process.ts'
+import { cpuFigures } from '../stats/system.ts'
 import { limited, MIB, messagesMaxFor, prefetchFor, windowFor } from './byte-limits.ts'
 import type { BrokerBench, Workload } from './workload.ts'
 
@@ -111,7 +113,7 @@ export async function consumeOnce(
     messages,
     'publish p50 ms': published.latency.p50Ms,
     'publish p99 ms': published.latency.p99Ms,
-    'node CPU s/M': (measured.nodeCpuSeconds / deliveries) * 1e6,
+    ...cpuFigures(measured.nodeCpu, deliveries),
     'client CPU s/M': ((published.cpuSeconds + consumed.cpuSeconds) / deliveries) * 1e6,
     'node MB': measured.nodeBytes / 1e6,
     busy: measured.busy,

@@ -1,4 +1,5 @@
 /** The workloads in which one process only publishes, to one durable queue or one stream. */
+import { cpuFigures } from '../stats/system.ts'
 import { messagesMaxFor } from './byte-limits.ts'
 import { BrokerSlices } from './slices.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
@@ -75,7 +76,7 @@ async function publishOnce(bench: BrokerBench, publishing: Publishing): Promise<
     'p50 ms': latency.p50Ms,
     'p99 ms': latency.p99Ms,
     'max ms': latency.maxMs,
-    'node CPU s/M': (measured.nodeCpuSeconds / acked) * 1e6,
+    ...cpuFigures(measured.nodeCpu, acked),
     'client CPU s/M': (cpuSeconds / acked) * 1e6,
     'node MB': measured.nodeBytes / 1e6,
     busy: measured.busy,

@@ -1,4 +1,5 @@
 /** `request-reply`: 128 B, one at a time and 64 in flight, with the responder on the same node and on another. */
+import { cpuFigures } from '../stats/system.ts'
 import { BrokerSlices } from './slices.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
 
@@ -44,7 +45,7 @@ async function requestOnce(bench: BrokerBench, inFlight: number, distance: Dista
     'requests/s': requests.rate,
     'p50 ms': requests.latency.p50Ms,
     'p99 ms': requests.latency.p99Ms,
-    'node CPU s/M': (measured.nodeCpuSeconds / requests.acked) * 1e6,
+    ...cpuFigures(measured.nodeCpu, requests.acked),
     'client CPU s/M': ((requests.cpuSeconds + responses.cpuSeconds) / requests.acked) * 1e6,
     'node MB': measured.nodeBytes / 1e6,
     busy: measured.busy,

@@ -1,7 +1,7 @@
 /** `--slices`: one broker's part in a workload that is measured in time slices. */
 import type { RoleProcess } from '../roles/role-process.ts'
 import type { SliceRunnerParams } from '../roles/slice-runner.ts'
-import { cpuSeconds, totalResidentBytes } from '../stats/system.ts'
+import { cpuFigures, meterCpu, totalResidentBytes } from '../stats/system.ts'
 import type { BrokerBench, Figures, Slices } from './workload.ts'
 
 /** The speed of a shared machine is stable for only a few seconds, so a round of all brokers must be shorter. */
@@ -26,7 +26,7 @@ export class BrokerSlices implements Slices {
 
   async take(): Promise<Figures> {
     const { pids } = this.#bench.broker
-    const cpuBefore = cpuSeconds(pids)
+    const nodeCpu = meterCpu(pids)
     const { acked, errors, lastError, rate, latency } = await this.#role.slice()
     if (errors > 0) this.#bench.problem(`${errors} calls failed: ${lastError}`)
     this.#acked += acked
@@ -34,7 +34,7 @@ export class BrokerSlices implements Slices {
       [this.#queue === undefined ? 'requests/s' : 'msgs/s']: rate,
       'p50 ms': latency.p50Ms,
       'p99 ms': latency.p99Ms,
-      'node CPU s/M': ((cpuSeconds(pids) - cpuBefore) / acked) * 1e6,
+      ...cpuFigures(nodeCpu(), acked),
       'node MB': totalResidentBytes(pids) / 1e6,
     }
   }

@@ -1,7 +1,7 @@
 /** `replay` reads a stream from its beginning. `long-stream` measures what a stream costs at one and at ten times a length. */
 import { timeoutFor } from '../roles/role-process.ts'
 import { sleep } from '../stats/figures.ts'
-import { residentBytes } from '../stats/system.ts'
+import { cpuFigures, residentBytes } from '../stats/system.ts'
 import { restart } from './backlog.ts'
 import { backlogFor, limited, MIB, prefetchFor, windowFor } from './byte-limits.ts'
 import { consumeOnce } from './consume.ts'
@@ -35,7 +35,7 @@ async function replayOnce(bench: BrokerBench, size: number): Promise<Figures> {
     prefetch: prefetchFor(bench.options, size),
     warmUpSeconds: bench.options.warmUpSeconds,
   })
-  const { result, nodeCpuSeconds, nodeBytes } = await bench.measure(() => {
+  const { result, nodeCpu, nodeBytes } = await bench.measure(() => {
     reader.go()
     return reader.result(timeoutFor(messages, size))
   })
@@ -44,7 +44,7 @@ async function replayOnce(bench: BrokerBench, size: number): Promise<Figures> {
   return {
     'msgs/s': result.rate,
     'MB/s': (result.rate * size) / 1e6,
-    'node CPU s/M': (nodeCpuSeconds / messages) * 1e6,
+    ...cpuFigures(nodeCpu, messages),
     'client CPU s/M': (result.cpuSeconds / messages) * 1e6,
     'node MB': nodeBytes / 1e6,
   }

@@ -8,7 +8,7 @@ import type { BenchOptions } from '../options.ts'
 import { RoleProcess } from '../roles/role-process.ts'
 import type { RoleName, Roles } from '../roles/roles.ts'
 import { sleep } from '../stats/figures.ts'
-import { cpuSeconds, diskFlushes, machineTime, totalResidentBytes } from '../stats/system.ts'
+import { diskFlushes, machineTime, meterCpu, type NodeCpu, withPeakBytes } from '../stats/system.ts'
 
 export type Figures = Readonly<Record<string, number>>
 
@@ -41,8 +41,8 @@ export interface Row {
 
 export interface Measured<T> {
   readonly result: T
-  /** The CPU time of all nodes, from before the run to SETTLING_MS after it. */
-  readonly nodeCpuSeconds: number
+  /** The CPU time of the nodes, from before the run to SETTLING_MS after it. */
+  readonly nodeCpu: NodeCpu
   /** The share of all cores that was busy during the run. */
   readonly busy: number
   readonly flushes: number
@@ -52,26 +52,20 @@ export interface Measured<T> {
 
 /** After the last confirmation, followers still apply entries and the log is synced. That work belongs to the run. */
 const SETTLING_MS = 1_500
-const MEMORY_SAMPLE_MS = 100
 
 export async function measure<T>(
   { pids, directory }: { readonly pids: readonly number[]; readonly directory: string },
   run: () => Promise<T>,
 ): Promise<Measured<T>> {
-  const before = { cpu: cpuSeconds(pids), flushes: diskFlushes(directory), machine: machineTime() }
-  let nodeBytes = 0
-  const sampleMemory = () => {
-    nodeBytes = Math.max(nodeBytes, totalResidentBytes(pids))
-  }
-  const sampling = setInterval(sampleMemory, MEMORY_SAMPLE_MS).unref()
-  const result = await run().finally(() => clearInterval(sampling))
+  const nodeCpu = meterCpu(pids)
+  const before = { flushes: diskFlushes(directory), machine: machineTime() }
+  const [result, nodeBytes] = await withPeakBytes(pids, run)
   const machine = machineTime()
-  sampleMemory()
   await sleep(SETTLING_MS)
   const idle = machine.idle - before.machine.idle
   return {
     result,
-    nodeCpuSeconds: cpuSeconds(pids) - before.cpu,
+    nodeCpu: nodeCpu(),
     busy: 1 - idle / (machine.total - before.machine.total),
     flushes: diskFlushes(directory) - before.flushes,
     nodeBytes,

@@ -41,7 +41,13 @@ const PINNED_BYTES_MIN = 64 * 1024 * 1024
 /** While other work makes event-loop turns this long, the time slices of a checkpoint are as long, milliseconds. */
 const LONG_TURN_MS = 15
 const TURN_DECAY = 0.9
-const CHUNKS_PER_WRITE_MAX = 16
+const CHUNKS_PER_WRITE = 16
+/**
+ * A crash before a checkpoint is complete also replays what was applied while it was written. So a checkpoint gets long
+ * time slices and writes of this many chunks once applying has had `LAG_MS_MAX` more of the event loop.
+ */
+const LAGGING_CHUNKS_PER_WRITE = 64
+const LAG_MS_MAX = 250
 
 /** How often a new checkpoint checks whether the log is synced up to its last entry, milliseconds. */
 const SYNC_POLL_MS = 10
@@ -58,13 +64,14 @@ const CHEAP_BYTES_MAX = 16 * 1024 * 1024
  */
 const QUIET_MS = 60_000
 
-/** Replaying this many work units of Redis scripts takes about as long as writing one byte of a checkpoint. */
-const SCRIPT_UNITS_PER_BYTE = 10
 /**
- * Scripts add little log for their work. So a checkpoint is also due when their replay would take this many times as
- * long as the checkpoint. Each node adds its `firstShare`, so that the members take turns.
+ * A start applies the entries after the checkpoint again, and Redis scripts add little log for their work. So a
+ * checkpoint is also due when those entries took this many times as long as the last checkpoint took of the event loop.
+ * Each node adds its `firstShare`, so that the members take turns.
  */
-const REPLAY_FACTOR_MAX = 2
+const REPLAY_FACTOR_MAX = 3
+/** A checkpoint counts as taking at least this long, milliseconds. So a replay of two seconds is always allowed. */
+const WORK_MS_MIN = 700
 
 /**
  * How often to free space while the disk is nearly full, milliseconds. The log hardly grows then, so no checkpoint
@@ -92,8 +99,8 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   /** Takes a snapshot of the machine. No entry is applied until that is done. */
   readonly snapshot: () => Promise<StateSnapshot>
   readonly queuedMessages?: () => number
-  /** The work units of all Redis scripts that the machine has run. A start runs those after the checkpoint again. */
-  readonly scriptUnits?: () => number
+  /** Whether the node still replays the log after its start. A checkpoint would delay that. */
+  readonly isStarting?: () => boolean
   readonly segments: Pick<SegmentKeeper, 'hold' | 'holdsBackCheckpoints'>
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
@@ -154,7 +161,10 @@ export class Checkpointer {
   #bytes = 0
   #dueBytes: number
   #messages = 0
-  #scriptUnitsBefore = 0
+  /** How long it took to apply the entries since the last snapshot, milliseconds. */
+  #applyMs = 0
+  /** How long the last checkpoint kept the event loop busy, milliseconds. Unknown, and so 0, after a start. */
+  #workMs = 0
   /**
    * Whether the last checkpoint was triggered by log growth. If so, the next one is due after a full interval and not
    * after `firstShare` of it, which keeps the nodes' checkpoints at different times.
@@ -204,11 +214,12 @@ export class Checkpointer {
     return this.#durable.references
   }
 
-  /** Counts an applied log entry, and starts a checkpoint if one is due. */
-  applied(index: LogIndex, bytes: number): void {
+  /** Counts a log entry that took `ms` to apply, and starts a checkpoint if one is due. */
+  applied(index: LogIndex, bytes: number, ms: number): void {
     this.#trailing.applied(index, bytes)
     this.#pinned.applied(index, bytes)
     this.#bytes += bytes
+    this.#applyMs += ms
     if (this.#bytes >= this.#dueBytes || this.#replayFactor > REPLAY_FACTOR_MAX + (this.#options.firstShare ?? 1))
       this.#start()
   }
@@ -326,7 +337,7 @@ export class Checkpointer {
    */
   installed(): void {
     this.#messages = this.#queuedMessages
-    this.#scriptUnitsBefore = this.#options.scriptUnits?.() ?? 0
+    this.#applyMs = 0
     this.#trailing.clear()
     this.#pinned.clear()
     this.#compact({ keepsLog: false })
@@ -340,12 +351,9 @@ export class Checkpointer {
     return (this.#options.checkpoints.current?.bytes ?? 0) <= CHEAP_BYTES_MAX
   }
 
-  /** The time to replay the scripts since the last checkpoint, divided by the time to write a new checkpoint. */
+  /** The time to replay the entries since the last checkpoint, divided by the time to make a new one. */
   get #replayFactor(): number {
-    const replayedUnits = (this.#options.scriptUnits?.() ?? 0) - this.#scriptUnitsBefore
-    return (
-      replayedUnits / SCRIPT_UNITS_PER_BYTE / Math.max(CHEAP_BYTES_MAX, this.#options.checkpoints.current?.bytes ?? 0)
-    )
+    return this.#options.isStarting?.() ? 0 : this.#applyMs / Math.max(WORK_MS_MIN, this.#workMs)
   }
 
   /**
@@ -406,11 +414,12 @@ export class Checkpointer {
     this.#isBusy = this.#bytes >= this.#dueBytes
     this.#bytes = 0
     this.#messages = this.#queuedMessages
-    this.#scriptUnitsBefore = this.#options.scriptUnits?.() ?? 0
+    this.#applyMs = 0
     // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
     const segments = this.#options.segments.hold()
     const snapshot = await this.#options.snapshot()
+    this.#workMs = 0
     const info = this.#mayWrite ? await this.#write(mark, snapshot, segments.isWritten) : undefined
     segments.release()
     if (info === undefined) return
@@ -449,26 +458,41 @@ export class Checkpointer {
    * Writes all chunks, or returns false if it is interrupted.
    *
    * Usually this writes one chunk at a time. But a write takes several event-loop turns, and on a node whose turns are
-   * long the checkpoint would then take minutes. So such a node uses longer time slices and larger writes.
+   * long the checkpoint would then take minutes. So such a node uses longer time slices and larger writes, and so does
+   * one that is busy applying entries.
    */
   async #putChunks(snapshot: StateSnapshot, writer: CheckpointWriter): Promise<boolean> {
     const { clock } = this.#options
     const chunks: Uint8Array[] = []
     let [startMs, turnMs] = [clock.now(), 0]
+    let written: Promise<void> | undefined
     for (const chunk of snapshot.steps()) {
-      if (!this.#mayWrite) return false
+      if (!this.#mayWrite) break
       if (chunk !== undefined) chunks.push(chunk)
-      const isBusy = turnMs >= LONG_TURN_MS
-      if (chunks.length >= (isBusy ? CHUNKS_PER_WRITE_MAX : 1)) await writer.put(...chunks.splice(0))
-      else if (clock.now() - startMs < (isBusy ? LONG_TURN_MS : SLICE_MS)) continue
+      const isLagging = this.#applyMs > this.#workMs + LAG_MS_MAX
+      const isBusy = isLagging || turnMs >= LONG_TURN_MS
+      const isFull = chunks.length >= (isLagging ? LAGGING_CHUNKS_PER_WRITE : isBusy ? CHUNKS_PER_WRITE : 1)
+      if (!isFull && clock.now() - startMs < (isBusy ? LONG_TURN_MS : SLICE_MS)) continue
+      this.#workMs += clock.now() - startMs
+      if (isFull) {
+        if (written !== undefined) await written
+        startMs = clock.now()
+        written = writer.put(...chunks.splice(0))
+        this.#workMs += clock.now() - startMs
+        // A lagging checkpoint encodes the next chunks during the write, and sees its error when it next waits for it.
+        if (isLagging) written.catch(() => {})
+        else await written
+      }
       const pausedMs = clock.now()
       await this.#turn()
       startMs = clock.now()
       // Long and short turns alternate, so a long one is forgotten gradually.
       turnMs = Math.max(startMs - pausedMs, TURN_DECAY * turnMs)
     }
-    if (chunks.length > 0) await writer.put(...chunks)
-    return true
+    const isComplete = this.#mayWrite
+    await written
+    if (isComplete && chunks.length > 0) await writer.put(...chunks)
+    return isComplete
   }
 
   /**

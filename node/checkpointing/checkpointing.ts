@@ -34,7 +34,7 @@ export interface CheckpointingOptions
     Pick<InstallSourceOptions, 'answerBucket' | 'answerMember' | 'scriptVerdictAt'>,
     Pick<
       CheckpointerOptions,
-      'group' | 'snapshot' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
+      'group' | 'snapshot' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax' | 'isStarting'
     > {
   /**
    * What `LogEraser` needs to erase the removed records of compacted topics. Without this option, such records are not
@@ -130,7 +130,6 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       ...options,
       references: options.references ?? new IndexSet(),
       queuedMessages: () => options.machine.memory.queuedMessages(),
-      scriptUnits: () => options.machine.redis.scriptUnits,
       pins: { pinned: () => this.#pinned(), logFloor: () => this.#source.logFloor() },
       onMade: () => {
         this.#repair.forget((index) => this.#isObsolete(index))
@@ -212,9 +211,9 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /** Called for every entry, in order. */
-  applied(index: LogIndex, bytes: number): void {
+  applied(index: LogIndex, bytes: number, ms: number): void {
     this.#checkpointer.freed(this.#options.segments.takeFreedBytes())
-    this.#checkpointer.applied(index, bytes)
+    this.#checkpointer.applied(index, bytes, ms)
   }
 
   onInstall(offer: InstallOffer): void {

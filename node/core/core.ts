@@ -324,6 +324,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       references: recovered?.restored.references(),
       peers: this.#others,
       isAlone: () => this.replica.isAlone,
+      isStarting: () => !this.replica.registered,
       mesh,
     })
     log.onDamaged = (index) => checkpointing.damaged(index)

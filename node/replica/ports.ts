@@ -47,8 +47,8 @@ export interface SessionWatcher {
 
 /** `Checkpointing`: creates and installs checkpoints. */
 export interface CheckpointKeeper {
-  /** Called with every applied entry, in order, after its effects. */
-  applied(index: LogIndex, bytes: number): void
+  /** Called with every applied entry, in order, after its effects. `ms` is the time that it took. */
+  applied(index: LogIndex, bytes: number, ms: number): void
   leaderChanged(leader: NodeId | undefined): void
   /**
    * Called when the leader offers this node a checkpoint, because its log no longer holds the entries that this node

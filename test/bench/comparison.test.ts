@@ -5,7 +5,12 @@ import type { Row } from '../../bench/workloads/workload.ts'
 
 /** The figures of a broker whose runs had these values of one figure. */
 function broker(name: string, figure: string, values: readonly number[]): Row {
-  const runs = values.map((value) => ({ [figure]: value, 'node CPU s/M': 10 * value, 'node MB': 200 }))
+  const runs = values.map((value) => ({
+    [figure]: value,
+    'node CPU s/M': 10 * value,
+    'busiest CPU s/M': 7,
+    'node MB': 200,
+  }))
   return { name, runs, problems: [] }
 }
 
@@ -17,9 +22,9 @@ describe('the table of several brokers', () => {
     const brokers = [rates('meshmq', 300, 100, 200), rates('nats', 400), rates('redis', 100)]
     const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], [], [])
     expect(text).toContain(`
-| **publish**, msgs/s | meshmq | 200 (100–300) | 0.50 behind (nats, the best peer) | 2,000 | 200 |
-|  | nats | 400 | 0.50 behind | 4,000 | 200 |
-|  | redis | 100 | 2.00 ahead | 1,000 | 200 |
+| **publish**, msgs/s | meshmq | 200 (100–300) | 0.50 behind (nats, the best peer) | 2,000 | 7.00 | 200 |
+|  | nats | 400 | 0.50 behind | 4,000 | 7.00 | 200 |
+|  | redis | 100 | 2.00 ahead | 1,000 | 7.00 | 200 |
 `)
   })
 
@@ -27,9 +32,9 @@ describe('the table of several brokers', () => {
     const brokers = [times('meshmq', 2), times('nats', 1), times('redis', 3)]
     const text = formatComparison([{ name: 'publish-latency', compared: 'p50 ms', brokers }], [], [])
     expect(text).toContain(`
-| **publish-latency**, p50 ms (lower is better) | meshmq | 2.00 | 0.50 behind (nats, the best peer) | 20.0 | 200 |
-|  | nats | 1.00 | 0.50 behind | 10.0 | 200 |
-|  | redis | 3.00 | 1.50 ahead | 30.0 | 200 |
+| **publish-latency**, p50 ms (lower is better) | meshmq | 2.00 | 0.50 behind (nats, the best peer) | 20.0 | 7.00 | 200 |
+|  | nats | 1.00 | 0.50 behind | 10.0 | 7.00 | 200 |
+|  | redis | 3.00 | 1.50 ahead | 30.0 | 7.00 | 200 |
 `)
   })
 
@@ -37,7 +42,7 @@ describe('the table of several brokers', () => {
     const brokers = [rates('meshmq', 200), rates('nats'), rates('redis', 100)]
     const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], [], [])
     expect(text).toContain('| 2.00 ahead (redis, the best peer) |')
-    expect(text).toContain('| nats | - | - | - | - |')
+    expect(text).toContain('| nats | - | - | - | - | - |')
   })
 
   it('gives the floor and other builds a ratio, but does not count them as the best peer', () => {
@@ -52,7 +57,7 @@ describe('the table of several brokers', () => {
     const brokers = [rates('meshmq', 200)]
     const meanings = ['meshmq 1.0.0: a majority has synced the message']
     const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], meanings, ['nats'])
-    expect(text).toContain('| **publish**, msgs/s | meshmq | 200 |  | 2,000 | 200 |')
+    expect(text).toContain('| **publish**, msgs/s | meshmq | 200 |  | 2,000 | 7.00 | 200 |')
     expect(text).toContain('- meshmq 1.0.0: a majority has synced the message\n')
     expect(text).toContain('nats is not installed, so it is left out.')
   })

@@ -6,7 +6,8 @@ import { brokersOf } from '../../bench/report/results.ts'
 import { COMMON_ARGS, commands, groups, reportRows } from '../../bench/report/rows.ts'
 import { fillTables } from '../../bench/report/tables.ts'
 
-const rates = (...values: number[]) => values.map((value) => ({ 'msgs/s': value, 'node CPU s/M': value / 10 }))
+const rates = (...values: number[]) =>
+  values.map((value) => ({ 'msgs/s': value, 'node CPU s/M': value / 10, 'busiest CPU s/M': value / 20 }))
 const results = {
   'amqp-publish': { meshmq: rates(900, 200, 400), rabbitmq: rates(100, 100, 100) },
   'amqp-consume': { meshmq: rates(300) },
@@ -39,8 +40,8 @@ it('replaces what is between the markers, and nothing else', () => {
 
 | Messages per second | meshmq | RabbitMQ | CPU, meshmq | CPU, RabbitMQ |
 |---|--:|--:|--:|--:|
-| Publish | 400 (200–900) | 100 (100–100) | 40.0 | 10.0 |
-| Publish and consume | 300 | - | 30.0 | - |
+| Publish | 400 (200–900) | 100 (100–100) | 40.0 / 20.0 | 10.0 / 5.00 |
+| Publish and consume | 300 | - | 30.0 / 15.0 | - |
 
 <!-- end -->
 After`)

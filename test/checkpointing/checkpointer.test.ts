@@ -76,9 +76,9 @@ class World {
     })
   }
 
-  /** Applies entries of 100 bytes. */
-  apply(count: number): void {
-    for (; count > 0; count--) this.checkpointer.applied(++this.appliedIndex, 100)
+  /** Applies entries of 100 bytes, each of which takes `ms`. */
+  apply(count: number, ms = 0): void {
+    for (; count > 0; count--) this.checkpointer.applied(++this.appliedIndex, 100, ms)
   }
 }
 
@@ -268,29 +268,69 @@ describe('a checkpointer', () => {
     expect(indexes).toEqual([1, 1, 3, 3])
   })
 
-  it('replaces a large checkpoint within a minute if a replay of its scripts would take longer', async () => {
-    let units = 0
-    const large = new World({ scriptUnits: () => units })
-    large.chunks = ['x'.repeat(17 * 1024 * 1024)]
-    large.checkpointer.start()
+  it('replaces a large checkpoint within a minute if a replay would take longer', async () => {
+    world.chunks = ['x'.repeat(17 * 1024 * 1024)]
+    world.checkpointer.start()
     const indexes: unknown[] = []
-    for (units of [0, 150e6, 200e6, 250e6]) {
-      large.apply(1)
-      await large.clock.advance(60_000)
-      indexes.push(large.checkpoints.current?.mark.index)
+    for (const ms of [0, 600, 200, 200]) {
+      world.apply(1, ms)
+      await world.clock.advance(60_000)
+      indexes.push(world.checkpoints.current?.mark.index)
     }
     expect(indexes).toEqual([1, 1, 3, 3])
   })
 
-  it('makes a checkpoint at once after much work of scripts, however little log they have added', async () => {
-    let units = 0
-    world = new World({ scriptUnits: () => units })
-    for (const made of [0, 1, 1, 2]) {
-      units += 300_000_000
-      world.apply(1)
+  it.each([
+    { workMs: 0, made: [0, 1, 1, 2, 2, 3] },
+    { workMs: 1_500, made: [0, 1, 1, 1, 1, 2] },
+  ])('makes checkpoints after slow entries, and fewer if each takes $workMs ms', async ({ workMs, made }) => {
+    Object.assign(world, { steps: 1, stepMs: workMs })
+    for (const count of made) {
+      world.apply(1, 2_000)
       await rest()
-      expect(world.made).toBe(made)
+      expect(world.made).toBe(count)
     }
+  })
+
+  it('does not delay the replay of a start with a checkpoint, and makes one right after it', async () => {
+    let isStarting = true
+    world = new World({ isStarting: () => isStarting })
+    world.apply(5, 2_000)
+    await rest()
+    expect(world.made).toBe(0)
+    isStarting = false
+    world.apply(1)
+    await rest()
+    expect(world.made).toBe(1)
+  })
+
+  it('encodes during large writes while applying takes more of the time than the checkpoint', async () => {
+    const writes: number[] = []
+    let endWrite = () => {}
+    const begin = world.checkpoints.begin.bind(world.checkpoints)
+    world.checkpoints.begin = (...args) => {
+      const writer = begin(...args)
+      const put = async (...chunks: Uint8Array[]) => {
+        writes.push(chunks.length)
+        await new Promise<void>((resolve) => {
+          endWrite = resolve
+        })
+        await writer.put(...chunks)
+      }
+      return { ...writer, put }
+    }
+    world.chunks = Array.from({ length: 140 }, (_, i) => `${i}`)
+    world.apply(10)
+    await rest()
+    world.apply(1, 300)
+    const encoded: number[] = []
+    for (let i = 0; i < 4; i++) {
+      endWrite()
+      await rest()
+      encoded.push(world.encoded)
+    }
+    expect({ writes, encoded }).toEqual({ writes: [1, 64, 64, 11], encoded: [129, 140, 140, 140] })
+    expect(world.checkpoints.held.get(10)!.map((chunk) => Buffer.from(chunk).toString())).toEqual(world.chunks)
   })
 
   it('is staggered against the other nodes under traffic, also after a quiet time', async () => {
@@ -515,7 +555,7 @@ describe('the log below a checkpoint', () => {
   it('stays longer for a follower that lacks it', async () => {
     const large = (world: World) => {
       // 160 entries of 1 MiB are more than the log keeps if no follower needs them.
-      for (let i = 0; i < 160; i++) world.checkpointer.applied(++world.appliedIndex, 2 ** 20)
+      for (let i = 0; i < 160; i++) world.checkpointer.applied(++world.appliedIndex, 2 ** 20, 0)
     }
     const world = new World({ trailingLogBytesMax: 2 ** 27, checkpointBytes: 160 * 2 ** 20 })
     large(world)
@@ -582,7 +622,7 @@ describe('the log below a checkpoint', () => {
   it('does not fill the disk for an install that never ends', async () => {
     const world = new World({ checkpointBytes: 100 * 2 ** 20 })
     world.logFloor = 2
-    for (let i = 0; i < 100; i++) world.checkpointer.applied(++world.appliedIndex, 2 ** 20)
+    for (let i = 0; i < 100; i++) world.checkpointer.applied(++world.appliedIndex, 2 ** 20, 0)
     await rest()
     // 64 MiB of the last 100 are kept.
     expect(world.plans[0]!.firstIndex).toBeGreaterThanOrEqual(37)

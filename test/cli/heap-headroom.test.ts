@@ -58,3 +58,33 @@ it.each([
     expect(output).toEqual({ stdout: `${isSet}\n`, stderr: '' })
   },
 )
+
+it.runIf(process.versions.node.startsWith('24.')).each([
+  { flags: [], isLimited: true },
+  { flags: ['--max-semi-space-size=64'], isLimited: false },
+])('The young generation and its buffers are limited with $flags: $isLimited', async ({ flags, isLimited }) => {
+  // The large buffer keeps V8 from collecting the whole heap. Objects that survive make the young generation grow.
+  const program = `
+    import { setImmediate } from 'node:timers/promises'
+    import { getHeapSpaceStatistics } from 'node:v8'
+    import { limitYoungGeneration } from '${source}'
+    limitYoungGeneration()
+    let [kept, youngBytes, bufferBytes] = [[], 0, 0]
+    for (let turn = 0; turn < 400; turn++) {
+      if (turn % 25 === 0) kept = []
+      for (let i = 0; i < 20_000; i++) kept.push({ i })
+      youngBytes = Math.max(youngBytes, getHeapSpaceStatistics().find((it) => it.space_name === 'new_space').space_size)
+      await setImmediate()
+    }
+    globalThis.large = new ArrayBuffer(2 ** 28)
+    gc()
+    for (let i = 0; i < 1_000; i++) {
+      Buffer.allocUnsafeSlow(2 ** 19)
+      bufferBytes = Math.max(bufferBytes, process.memoryUsage().arrayBuffers - large.byteLength)
+    }
+    console.log(youngBytes <= 32 * 2 ** 20, bufferBytes < 100 * 2 ** 20)`
+  const headroom = ['--external-memory-accounted-in-global-limit', '--heap-growing-percent=300', '--expose-gc']
+  const args = [...flags, ...headroom, ...typeScriptFlags, '--input-type=module', '--eval', program]
+  const env = { ...process.env, NO_COLOR: '1' }
+  expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited} ${isLimited}\n`)
+})

@@ -84,7 +84,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { gatherOptions } = await import('./start-options.ts')
   const nodeOptions = gatherOptions(options, adapters)
   const { Node } = await import('../../server.ts')
-  const { keepBufferHeadroom, keepHeapHeadroom } = await import('../process/heap-headroom.ts')
+  const { keepBufferHeadroom, keepHeapHeadroom, limitYoungGeneration } = await import('../process/heap-headroom.ts')
   const { heapLimitBytes } = await import('../../memory/process-heap.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // A stop signal has arrived before the node was started, so there is nothing to close.
@@ -96,6 +96,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
     )
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
+    limitYoungGeneration()
     collectWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentRequest()])
     const { logger } = nodeOptions

@@ -5,10 +5,11 @@
  * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
  * This file raises that share with V8's flag `--heap-growing-percent`. On Node 24 it also lifts V8's separate limit on
- * new buffers. Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
+ * new buffers, and keeps the young generation as small as on Node 20. Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
  */
 import { totalmem } from 'node:os'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { PerformanceObserver } from 'node:perf_hooks'
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 import { WATERMARKS } from '../../memory/heap-watch.ts'
 import { heapLimitBytes } from '../../memory/process-heap.ts'
@@ -26,6 +27,15 @@ const POLL_MS = 1_000
 const BUFFERS_FLAG = 'external-memory-accounted-in-global-limit'
 /** The only Node version on which `BUFFERS_FLAG` is set. Node 20 lacks that V8 flag, and later ones may change it. */
 const BUFFERS_FLAG_NODE_MAJOR = 24
+/** V8 doubles a semi-space up to 16 MiB on Node 20, and up to 64 MiB on Node 24. The young generation has two. */
+const SEMI_SPACE_BYTES = 16 * 1024 * 1024
+/**
+ * V8 collects the young generation when new buffers have four times this many MiB. It is 32 by default on Node 24, so
+ * a node that allocates little besides buffers would hold 128 MiB of dead ones. Node 20 has this value.
+ */
+const BUFFERS_CAPACITY_MIB = 8
+/** In a larger heap, each collection of the young generation takes longer, and its size matters less. */
+const SMALL_HEAP_BYTES = 256 * 1024 * 1024
 const SPARE_BYTES_MIN = 1024 * 1024 * 1024
 /**
  * The major versions of Node on which changing V8 flags at run time was tested. Node does not guarantee that this
@@ -92,6 +102,29 @@ export function keepBufferHeadroom(heapBudgetBytes = 0): void {
   every(backgroundClock, POLL_MS, adapt)
 }
 
+/**
+ * Limits the young generation's buffers, and stops its growth at `SEMI_SPACE_BYTES` while the heap is small. V8 reads
+ * `--max-semi-space-size` only when the process starts, so this sets the factor of growth to 1 instead. Does nothing
+ * except on Node 24, or if the operator has passed a flag for the young generation's size to Node.
+ */
+export function limitYoungGeneration(): void {
+  if (Number.parseInt(process.versions.node, 10) !== 24 || ['semi-space', 'new-space'].some(isChosenByOperator)) return
+  setFlagsFromString(`--scavenger-max-new-space-capacity-mb=${BUFFERS_CAPACITY_MIB}`)
+  let mayGrow = true
+  const adapt = () => {
+    const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')!
+    // Headers of pages make a semi-space's capacity a little less than its size.
+    const isSmall = young.space_used_size + young.space_available_size < 0.75 * SEMI_SPACE_BYTES
+    if ((isSmall || getHeapStatistics().used_heap_size > SMALL_HEAP_BYTES) === mayGrow) return
+    mayGrow = !mayGrow
+    setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`)
+  }
+  adapt()
+  // V8 resizes the young generation in a collection, and may double it twice within a second.
+  new PerformanceObserver(adapt).observe({ type: 'gc' })
+}
+
 function isChosenByOperator(flag: string): boolean {
-  return process.execArgv.some((given) => given.startsWith('--') && given.replaceAll('_', '-').includes(flag))
+  const flags = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(' ')]
+  return flags.some((given) => given.startsWith('--') && given.replaceAll('_', '-').includes(flag))
 }

@@ -11,6 +11,7 @@
  * The reader checks each length before it reads or allocates anything.
  */
 
+import { Buffer } from 'node:buffer'
 import { viewOf } from '../../../wire/frame.ts'
 import { latin1Of } from '../../keyspace/base/bytes.ts'
 import { detached } from '../../keyspace/values/collection.ts'
@@ -215,6 +216,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export class ChunkWriter {
   #bytes = new Uint8Array(CHUNK_BYTES + ROW_BYTES_MAX)
   #view = viewOf(this.#bytes)
+  #buffer = Buffer.from(this.#bytes.buffer)
   #at = HEADER_BYTES
   #piece = 0
   #work = 0
@@ -310,6 +312,12 @@ export class ChunkWriter {
     this.number(text.length)
     this.#bytes.set(text, this.#at)
     this.#at += text.length
+  }
+
+  /** Writes a string that has one character for each byte. */
+  latin1(text: string): void {
+    this.number(text.length)
+    this.#at += this.#buffer.write(text, this.#at, 'latin1')
   }
 
   /** Writes the number of bytes that the integer needs, then these bytes, the lowest first. */

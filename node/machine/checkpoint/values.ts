@@ -5,7 +5,6 @@
  *     value    begin type | item* | end
  *     item     number n | (part bytes)* string bytes
  */
-import { bytesOfLatin1 } from '../../keyspace/base/bytes.ts'
 import type { Item } from '../../keyspace/values/collection.ts'
 import { itemsOf, ValueBuilder } from '../../keyspace/values/items.ts'
 import { typeOf, type Value, type ValueType } from '../../keyspace/values/value.ts'
@@ -48,7 +47,7 @@ export class ValueRows implements Rows {
     if (typeof item === 'string') {
       this.#rest = item.length > PART_BYTES ? item.slice(PART_BYTES) : undefined
       out.number(this.#rest === undefined ? Tag.string : Tag.part)
-      out.encodedText(bytesOfLatin1(item.slice(0, PART_BYTES)))
+      out.latin1(item.slice(0, PART_BYTES))
     } else if (typeof item === 'number') {
       out.number(Tag.number)
       out.number(item)

@@ -20,8 +20,6 @@ export interface Conversion {
 export class ResidentState {
   readonly scripts = new ScriptStore()
   readonly scriptDigest = new ScriptDigest()
-  /** The work of the scripts that this node has run since it loaded its checkpoint. It is not replicated. */
-  localScriptUnits = 0
   readonly failingScripts = new FailingScripts()
   /** The queues and streams that are being copied into memory, by name. */
   readonly conversions = new Map<string, Conversion>()
