@@ -11,3 +11,9 @@ export function latin1Of(bytes: Uint8Array): string {
 export function bytesOfLatin1(text: string): Buffer {
   return Buffer.from(text, 'latin1')
 }
+
+/** Returns a function that writes a string into `bytes` at an offset, and returns the number of bytes written. */
+export function latin1WriterOf(bytes: Uint8Array): (text: string, at: number) => number {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  return (text, at) => buffer.write(text, at, 'latin1')
+}

@@ -11,9 +11,8 @@
  * The reader checks each length before it reads or allocates anything.
  */
 
-import { Buffer } from 'node:buffer'
 import { viewOf } from '../../../wire/frame.ts'
-import { latin1Of } from '../../keyspace/base/bytes.ts'
+import { latin1Of, latin1WriterOf } from '../../keyspace/base/bytes.ts'
 import { detached } from '../../keyspace/values/collection.ts'
 
 /** The version of the checkpoint format. Changes that come with a new machine version do not raise it. */
@@ -216,7 +215,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export class ChunkWriter {
   #bytes = new Uint8Array(CHUNK_BYTES + ROW_BYTES_MAX)
   #view = viewOf(this.#bytes)
-  #buffer = Buffer.from(this.#bytes.buffer)
+  #writeLatin1 = latin1WriterOf(this.#bytes)
   #at = HEADER_BYTES
   #piece = 0
   #work = 0
@@ -317,7 +316,7 @@ export class ChunkWriter {
   /** Writes a string that has one character for each byte. */
   latin1(text: string): void {
     this.number(text.length)
-    this.#at += this.#buffer.write(text, this.#at, 'latin1')
+    this.#at += this.#writeLatin1(text, this.#at)
   }
 
   /** Writes the number of bytes that the integer needs, then these bytes, the lowest first. */
