@@ -19,6 +19,8 @@ const PAGE = path.join(import.meta.dirname, '../README.md')
 const FIGURES = path.join(import.meta.dirname, 'figures.json')
 const CHART = path.join(import.meta.dirname, 'ratios.svg')
 
+const STOP_MS = 60_000
+
 const usage = `npm run bench:report [-- [options] [-- options of npm run bench, such as --programs=DIR,…]]
   --only=kafka-lz4,sqs   measures the rows whose ids begin with one of these texts, and keeps the others' figures
   --draw                 measures nothing, and writes the tables and the chart from the stored figures
@@ -47,7 +49,11 @@ async function runBench(args: readonly string[], { minutesMax }: Command, stoppe
   process.stdout.write(`\n## npm run bench -- ${args.join(' ')}\n`)
   const startedMs = performance.now()
   const child = fork(BENCH, [...args, `--json=${file}`], { detached: true })
-  const stop = () => process.kill(-child.pid!, 'SIGTERM')
+  const stop = () => {
+    process.kill(-child.pid!, 'SIGTERM')
+    // BullMQ's clients reconnect to a stopped server forever, and so keep their round from ending.
+    setTimeout(() => child.kill('SIGKILL'), STOP_MS).unref()
+  }
   const timer = setTimeout(stop, minutesMax * 60_000)
   stopped.addEventListener('abort', stop)
   await once(child, 'exit')
