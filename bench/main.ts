@@ -13,6 +13,7 @@ import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { largeScriptsWorkload } from './frameworks/large-scripts.ts'
+import { startRows } from './frameworks/start.ts'
 import { frameworksWorkload } from './frameworks/workload.ts'
 import { jobsWorkload } from './jobs/workload.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
@@ -51,7 +52,7 @@ const protocolWorkloads = {
 }
 
 function rowsOf(
-  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'offload' | 'cells'>,
+  workload: Exclude<WorkloadName, ProtocolName | 'partitions' | 'compaction' | 'offload' | 'cells' | 'start'>,
   options: BenchOptions,
 ): RowRun[] {
   if (isShared(workload)) return sharedWorkloads(workload, options).map(repeated)
@@ -121,6 +122,7 @@ async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: 
   else if (name === 'offload') yield* tryRows(name, () => offloadRows(options, stopped), stopped)
   else if (name === 'compaction') yield* tryRows(name, () => compactionRows(options, stopped), stopped)
   else if (name === 'cells') yield* tryRows(name, () => cellsRows(options, stopped), stopped)
+  else if (name === 'start') yield* tryRows(name, () => startRows(options, stopped), stopped)
   else for (const run of rowsOf(name, options)) yield* tryRows(name, () => runRow(options, run, stopped), stopped)
 }
 

@@ -33,6 +33,7 @@ const aliases = {
   jobs: 'W27',
   frameworks: 'W28',
   'large-scripts': 'W29',
+  start: 'W30',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -60,6 +61,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'jobs',
   'frameworks',
   'large-scripts',
+  'start',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -245,7 +247,7 @@ Single workloads:
   --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks, large-scripts: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
-  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)
+  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs
   --load=25,50,75   under-load, soak: percent of the peak throughput
   --rate=50000      under-load, soak: messages a second, in place of --load; mixed-sizes (default: 1000)
   --minutes=60      under-load (each row), soak, retries: duration

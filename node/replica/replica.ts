@@ -372,6 +372,8 @@ export class Replica implements StateMachine {
   }
 
   apply(entry: Entry): void {
+    const { clock } = this.#options
+    const startMs = clock.now()
     if (entry.type === EntryType.command) {
       const effects = this.machine.apply(entry.index, entry.term, entry.data)
       for (const effect of effects) this.#perform(effect)
@@ -386,7 +388,7 @@ export class Replica implements StateMachine {
       this.#watchTimers()
     }
     this.proposer.retry()
-    this.#node.checkpointing.applied(entry.index, entry.data.length)
+    this.#node.checkpointing.applied(entry.index, entry.data.length, clock.now() - startMs)
   }
 
   /** Stops the replay if the heap is full. The memory alarm cannot limit entries committed while this node was down. */

@@ -99,6 +99,12 @@ it('large-scripts measures one call of BullMQ for many jobs', async () => {
   }
 })
 
+it('start kills a node under the load of BullMQ, and times its start', async () => {
+  const { rows } = await bench('start', '--backlog=300')
+  expect(rows.map(({ name }) => name)).toEqual(['start, 300 jobs'])
+  expect(rows[0]!.runs[0]!['start ms']).toBeGreaterThan(rows[0]!.runs[0]!['replay ms']!)
+})
+
 describe('mixed-sizes', () => {
   it('measures small publishes alone, and beside a client with large messages', async () => {
     const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')

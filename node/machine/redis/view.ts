@@ -180,10 +180,6 @@ export class RedisView {
     return index > this.#state.appliedIndex ? undefined : residentOf(this.#state).scriptDigest.at(index)
   }
 
-  get scriptUnits(): number {
-    return residentOf(this.#state).localScriptUnits
-  }
-
   get residentPrefixes(): readonly string[] {
     return this.#state.residentPrefixes ?? DEFAULT_RESIDENT_PREFIXES
   }

@@ -480,7 +480,6 @@ export class TransactionKeyspace implements Keyspace {
     for (const { script, units, hash } of this.#scriptRuns) {
       script.calls++
       script.units += units
-      resident.localScriptUnits += units
       resident.scriptDigest.add(this.#state.appliedIndex, hash)
     }
   }
