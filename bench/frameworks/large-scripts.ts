@@ -5,8 +5,11 @@ import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../p
 import type { Server } from '../protocols/servers.ts'
 import { RedisConnection } from '../redis/connection.ts'
 import { startPeer } from '../redis/workload.ts'
+import { sleep } from '../stats/figures.ts'
 
 const JOBS_PER_FILL = 1_000
+/** The CPU time is measured for this long after the reply, since replicas may apply the call only then. */
+const REPLICAS_MS = 1_500
 const DAY_MS = 86_400_000
 
 /** Writes the hashes of jobs and their sorted set, which is much faster than adding and running the jobs. */
@@ -100,7 +103,9 @@ async function runRound(server: Server, id: string, load: string, jobs: number):
     phase = await measurePhase(server, async () => {
       const startMs = performance.now()
       result = await call()
-      return { count: jobs, seconds: (performance.now() - startMs) / 1000 }
+      const seconds = (performance.now() - startMs) / 1000
+      await sleep(REPLICAS_MS)
+      return { count: jobs, seconds }
     })
     return result!
   }

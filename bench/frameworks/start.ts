@@ -10,19 +10,25 @@ import { Bench, type Figures, type Row, runOn } from '../workloads/workload.ts'
 const JOBS = 500_000
 const BATCH = 100
 const POLL_MS = 10
+/** With BullMQ's own backoff, the load could resume up to 20 s after a start. */
+const RECONNECT_MS = 200
 
 export async function* startRows(options: BenchOptions, stopped: AbortSignal): AsyncGenerator<Row> {
   const jobs = options.backlog ?? JOBS
   const bench = new Bench(options, await MeshmqBroker.start({ ...options, protocol: 'redis' }, 1))
-  const runs = await runOn(bench, () => measure(bench, jobs), stopped)
+  const runs = await runOn(bench, () => measure(bench, jobs, stopped), stopped)
   yield { name: `start, ${jobs} jobs`, runs, problems: bench.problems }
 }
 
-async function measure(bench: Bench, jobs: number): Promise<Figures[]> {
+async function measure(bench: Bench, jobs: number, stopped: AbortSignal): Promise<Figures[]> {
   const { cluster, options } = bench
   await bench.client.close()
   const { Queue, Worker } = await import('bullmq')
-  const connection = { host: '127.0.0.1', port: Number(cluster.protocolServers[0]!.split(':')[1]) }
+  const connection = {
+    host: '127.0.0.1',
+    port: Number(cluster.protocolServers[0]!.split(':')[1]),
+    retryStrategy: () => RECONNECT_MS,
+  }
   // The clients report each kill as an error, and then reconnect.
   const ignore = () => {}
   const queue = new Queue('start', { connection }).on('error', ignore)
@@ -42,6 +48,7 @@ async function measure(bench: Bench, jobs: number): Promise<Figures[]> {
   try {
     const runs: Figures[] = []
     for (let run = 0; run < options.reps; run++) {
+      for (const before = handled; handled === before && !stopped.aborted; ) await sleep(POLL_MS)
       // The runs have different lengths, so that the kills come at different times between two checkpoints.
       await sleep(1000 * options.seconds * (1 + run / options.reps))
       runs.push(await restart(cluster))

@@ -67,7 +67,7 @@ const QUIET_MS = 60_000
 /**
  * A start applies the entries after the checkpoint again, and Redis scripts add little log for their work. So a
  * checkpoint is also due when those entries took this many times as long as the last checkpoint took of the event loop.
- * Each node adds its `firstShare`, so that the members take turns.
+ * Each node adds its `firstShare`, so that the members' checkpoints do not always coincide.
  */
 const REPLAY_FACTOR_MAX = 3
 /** A checkpoint counts as taking at least this long, milliseconds. So a replay of two seconds is always allowed. */
@@ -166,7 +166,7 @@ export class Checkpointer {
   /** How long the last checkpoint kept the event loop busy, milliseconds. Unknown, and so 0, after a start. */
   #workMs = 0
   /**
-   * Whether the last checkpoint was triggered by log growth. If so, the next one is due after a full interval and not
+   * Whether the last checkpoint was triggered by the load. If so, the next one is due after a full interval and not
    * after `firstShare` of it, which keeps the nodes' checkpoints at different times.
    */
   #isBusy = false
@@ -220,8 +220,7 @@ export class Checkpointer {
     this.#pinned.applied(index, bytes)
     this.#bytes += bytes
     this.#applyMs += ms
-    if (this.#bytes >= this.#dueBytes || this.#replayFactor > REPLAY_FACTOR_MAX + (this.#options.firstShare ?? 1))
-      this.#start()
+    if (this.#isDueToLoad) this.#start()
   }
 
   /**
@@ -237,7 +236,7 @@ export class Checkpointer {
     // Do not shorten the log here, because it is not known yet how much of it the peers still need.
     if (this.#durable.mark !== undefined) this.#compact({ keepsLog: true })
     this.#stopPolling = every(this.#options.clock, QUIET_MS, () => {
-      // This timer may fire on all nodes at once. So a node whose log growth has just triggered a checkpoint skips it,
+      // This timer may fire on all nodes at once. So a node whose load has just triggered a checkpoint skips it,
       // which keeps the checkpoints of busy nodes at different times.
       const hasRecent = this.#isBusy && this.#options.clock.now() - this.#startedMs < QUIET_MS / 2
       if (this.#bytes > 0 && (this.#isCheap || this.#hasShrunk || this.#replayFactor > 1) && !hasRecent) this.#start()
@@ -351,6 +350,10 @@ export class Checkpointer {
     return (this.#options.checkpoints.current?.bytes ?? 0) <= CHEAP_BYTES_MAX
   }
 
+  get #isDueToLoad(): boolean {
+    return this.#bytes >= this.#dueBytes || this.#replayFactor > REPLAY_FACTOR_MAX + (this.#options.firstShare ?? 1)
+  }
+
   /** The time to replay the entries since the last checkpoint, divided by the time to make a new one. */
   get #replayFactor(): number {
     return this.#options.isStarting?.() ? 0 : this.#applyMs / Math.max(WORK_MS_MIN, this.#workMs)
@@ -375,8 +378,8 @@ export class Checkpointer {
 
   #nextDue(): number {
     if (this.#isDamaged) return 0
-    // A large state is written again only after the log has grown by the state's size. So checkpoints are at most half
-    // of all writing.
+    // A large state is written again only after the log has grown by the state's size. So the checkpoints that this
+    // triggers are at most half of all writing.
     const { checkpointBytes, checkpoints, firstShare = 1 } = this.#options
     return (this.#isBusy ? 1 : firstShare) * Math.max(checkpointBytes, checkpoints.current?.bytes ?? 0)
   }
@@ -411,7 +414,7 @@ export class Checkpointer {
     const startedMs = clock.now()
     this.#startedMs = startedMs
     const mark = driver.mark(appliedIndex)
-    this.#isBusy = this.#bytes >= this.#dueBytes
+    this.#isBusy = this.#isDueToLoad
     this.#bytes = 0
     this.#messages = this.#queuedMessages
     this.#applyMs = 0

@@ -292,6 +292,18 @@ describe('a checkpointer', () => {
     }
   })
 
+  it('waits for a full interval of log after a checkpoint that slow entries have caused', async () => {
+    world = new World({ checkpointBytes: 1_000, firstShare: 0.2 })
+    world.apply(1, 3_000)
+    await rest()
+    world.apply(9)
+    await rest()
+    expect(world.made).toBe(1)
+    world.apply(1)
+    await rest()
+    expect(world.made).toBe(2)
+  })
+
   it('does not delay the replay of a start with a checkpoint, and makes one right after it', async () => {
     let isStarting = true
     world = new World({ isStarting: () => isStarting })

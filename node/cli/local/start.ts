@@ -89,6 +89,8 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // A stop signal has arrived before the node was started, so there is nothing to close.
   if (request.isMade) return
+  // This only stops its growth, so it must precede the loading of the checkpoint.
+  limitYoungGeneration()
   try {
     const node = await Node.start<Record<never, never>>(
       { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
@@ -96,7 +98,6 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
     )
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
-    limitYoungGeneration()
     collectWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentRequest()])
     const { logger } = nodeOptions

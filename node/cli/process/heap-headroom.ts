@@ -5,7 +5,8 @@
  * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
  * This file raises that share with V8's flag `--heap-growing-percent`. On Node 24 it also lifts V8's separate limit on
- * new buffers, and keeps the young generation as small as on Node 20. Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
+ * new buffers, and keeps the young generation as small as on Node 20. Flags apply to the whole process, so only
+ * `meshmq start` sets them, and an embedded node does not.
  */
 import { totalmem } from 'node:os'
 import { PerformanceObserver } from 'node:perf_hooks'
