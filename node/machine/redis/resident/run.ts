@@ -87,7 +87,7 @@ function remedyFor(
   { totalUnits, stepUnits }: Budget,
 ): string {
   if (attempt === 'reduced')
-    return 'the full limits are withheld for a while, since a script of this user has exceeded them'
+    return 'the full limits are withheld for a while, since a long script of this user has failed'
   const split = 'let it do less at once'
   if (resource === 'total work' || (resource === 'work of a step' && stepUnits === totalUnits))
     return `${split}, or raise the limit with 'meshmq limit set redisScriptUnits'`
