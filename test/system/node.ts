@@ -380,7 +380,7 @@ export class SimulatedNode {
       },
     })
     state.core = core
-    if (this.release !== 'released') this.#blockInLongScripts(core, clock)
+    if (state.installation !== this.#world.installations.released) this.#blockInLongScripts(core, clock)
     network.listen(state.host, 'client', takeClient)
     network.listen(state.host, 'peer', takePeer)
     for (const [name, { take }] of Object.entries(adapters)) network.listen(state.host, name, take)
