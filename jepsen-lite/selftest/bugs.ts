@@ -599,7 +599,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'Redis transaction without its resident keys',
     rule: 'a transaction changes its values in memory together with its queues and streams',
-    edits: [{ file: 'node/machine/redis/transactions.js', find: 'prepared?.commit?.write();', replace: '' }],
+    edits: [{ file: 'node/machine/redis/transactions.js', find: 'prepared?.commit?.write()', replace: 'undefined' }],
     finder: { workload: 'redis', nemesis: 'none', seconds: 8, seed: 1 },
     anomalies: ['duplicated', 'halved'],
     quick: true,

@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import ts from 'typescript'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { RunResult } from '../../../jepsen-lite/run/result.ts'
 import { type PlantedBug, plantedBugs, simulatedBugs } from '../../../jepsen-lite/selftest/bugs.ts'
@@ -67,6 +68,17 @@ describe('a planted bug', () => {
 
   it('applies to the present build, for every bug of the suite', () => {
     expect(misfits(plantedBugs, path.resolve(import.meta.dirname, '../../..'))).toEqual([])
+  })
+
+  it('leaves valid JavaScript, for every bug of the suite', () => {
+    const broken = plantedBugs.filter(({ edits }) =>
+      edits.some(({ file, find, replace }) => {
+        const text = readFileSync(path.resolve(import.meta.dirname, '../../../dist', file), 'utf8')
+        const options = { fileName: file, reportDiagnostics: true }
+        return ts.transpileModule(edited(text, find, replace, file), options).diagnostics.length > 0
+      }),
+    )
+    expect(broken.map(({ name }) => name)).toEqual([])
   })
 
   it('is found only by a run that is invalid because of it, after up to four seeds', async () => {
