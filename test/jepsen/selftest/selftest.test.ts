@@ -75,7 +75,7 @@ describe('a planted bug', () => {
       edits.some(({ file, find, replace }) => {
         const text = readFileSync(path.resolve(import.meta.dirname, '../../../dist', file), 'utf8')
         const options = { fileName: file, reportDiagnostics: true }
-        return ts.transpileModule(edited(text, find, replace, file), options).diagnostics.length > 0
+        return ts.transpileModule(edited(text, find, replace, file), options).diagnostics?.length
       }),
     )
     expect(broken.map(({ name }) => name)).toEqual([])
