@@ -59,12 +59,17 @@ it.each([
   },
 )
 
-it.runIf(process.versions.node.startsWith('24.')).each([
+const youngGenerations = [
   { flags: [], isLimited: true },
   { flags: ['--max-semi-space-size=64'], isLimited: false },
-])('The young generation and its buffers are limited with $flags: $isLimited', async ({ flags, isLimited }) => {
-  // The large buffer keeps V8 from collecting the whole heap. Objects that survive make the young generation grow.
-  const program = `
+]
+
+// Only Node 24 has this limit. `npm run test:other-node` runs the test there.
+it.each(process.versions.node.startsWith('24.') ? youngGenerations : [])(
+  'The young generation and its buffers are limited with $flags: $isLimited',
+  async ({ flags, isLimited }) => {
+    // The large buffer keeps V8 from collecting the whole heap. Objects that survive make the young generation grow.
+    const program = `
     import { setImmediate } from 'node:timers/promises'
     import { getHeapSpaceStatistics } from 'node:v8'
     import { limitYoungGeneration } from '${source}'
@@ -83,8 +88,9 @@ it.runIf(process.versions.node.startsWith('24.')).each([
       bufferBytes = Math.max(bufferBytes, process.memoryUsage().arrayBuffers - large.byteLength)
     }
     console.log(youngBytes <= 32 * 2 ** 20, bufferBytes < 100 * 2 ** 20)`
-  const headroom = ['--external-memory-accounted-in-global-limit', '--heap-growing-percent=300', '--expose-gc']
-  const args = [...flags, ...headroom, ...typeScriptFlags, '--input-type=module', '--eval', program]
-  const env = { ...process.env, NO_COLOR: '1' }
-  expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited} ${isLimited}\n`)
-})
+    const headroom = ['--external-memory-accounted-in-global-limit', '--heap-growing-percent=300', '--expose-gc']
+    const args = [...flags, ...headroom, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const env = { ...process.env, NO_COLOR: '1' }
+    expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited} ${isLimited}\n`)
+  },
+)

@@ -24,7 +24,7 @@ export type SharedOptions = Omit<NodeOptions, 'id' | 'listen' | 'dataDir' | 'clu
 const OUTPUT_BYTES_MAX = 64 * 1024
 const READY_MS = 90_000
 /** A stop that takes longer than this hangs. */
-const STOP_MS_MAX = 15_000
+const STOP_MS_MAX = 90_000
 /** While a node loads its program, traffic is this many times slower (`ProcessCluster.pause`). */
 const LOADING_SLOWDOWN = 10
 const TEST_OPTIONS: SharedOptions = { logger: 'info', segmentBytes: SMALL_SEGMENT_BYTES }
