@@ -230,7 +230,8 @@ const bigHash = (client: Redis) => client.hset('h', fields(30_000))
 
 export const redis: Record<string, Burst> = {
   ...shapes('HSETs', hset),
-  '2,000 HSETs of 100 kB': hset(2_000, 1, 100_000),
+  // Twice as many connections would raise the alarm in this heap even while they are idle.
+  '1,000 HSETs of 200 kB': hset(1_000, 1, 200_000),
   '100 HSETs of 20,000 fields': (node) => {
     const all = fields(20_000)
     return redisClients(node, 100, (client) => client.hset('h', all))
