@@ -6,9 +6,9 @@ import type { Edit, PlantedBug } from './bugs.ts'
 /** Checks all patches without planting them. Returns a line for each one that no longer applies. */
 export function misfits(bugs: readonly PlantedBug[], packageFolder: string): string[] {
   return bugs.flatMap(({ name, edits }) =>
-    edits.flatMap(({ file, find, replace }) => {
+    edits.flatMap((edit) => {
       try {
-        edited(readFileSync(path.join(packageFolder, 'dist', file), 'utf8'), find, replace, file)
+        patched(edit, packageFolder)
         return []
       } catch (error) {
         return [`${name}: ${(error as Error).message}`]
@@ -27,11 +27,13 @@ export function plant(edits: readonly Edit[], packageFolder: string, folder: str
   mkdirSync(folder, { recursive: true })
   cpSync(path.join(packageFolder, 'package.json'), path.join(folder, 'package.json'))
   cpSync(path.join(packageFolder, 'dist'), path.join(folder, 'dist'), { recursive: true })
-  for (const { file, find, replace } of edits) {
-    const target = path.join(folder, 'dist', file)
-    writeFileSync(target, edited(readFileSync(target, 'utf8'), find, replace, file))
-  }
+  for (const edit of edits) writeFileSync(path.join(folder, 'dist', edit.file), patched(edit, folder))
   return path.join(folder, 'dist/node/cli/main.js')
+}
+
+/** Returns the text of a file of the package's build, with the edit applied. */
+export function patched({ file, find, replace }: Edit, packageFolder: string): string {
+  return edited(readFileSync(path.join(packageFolder, 'dist', file), 'utf8'), find, replace, file)
 }
 
 /** Throws unless `find` occurs in the text exactly once. */

@@ -3,14 +3,15 @@ import path from 'node:path'
 import ts from 'typescript'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { RunResult } from '../../../jepsen-lite/run/result.ts'
-import { type PlantedBug, plantedBugs, simulatedBugs } from '../../../jepsen-lite/selftest/bugs.ts'
-import { edited, misfits, plant } from '../../../jepsen-lite/selftest/plant.ts'
+import { type Edit, type PlantedBug, plantedBugs, simulatedBugs } from '../../../jepsen-lite/selftest/bugs.ts'
+import { edited, misfits, patched, plant } from '../../../jepsen-lite/selftest/plant.ts'
 import { findPlantedBugs } from '../../../jepsen-lite/selftest/selftest.ts'
 import { workloads } from '../../../jepsen-lite/workloads/index.ts'
 import { mutations as coreMutations } from '../../sim/mutations.ts'
 import { realDiskFolder } from '../../support/place.ts'
 import { mutations as systemMutations } from '../../system/mutations.ts'
 
+const repository = path.resolve(import.meta.dirname, '../../..')
 const finder = { workload: 'queue', nemesis: 'kill', seconds: 1, seed: 5 }
 const bugOf = (find: string): PlantedBug => ({
   name: 'a bug',
@@ -67,17 +68,13 @@ describe('a planted bug', () => {
   })
 
   it('applies to the present build, for every bug of the suite', () => {
-    expect(misfits(plantedBugs, path.resolve(import.meta.dirname, '../../..'))).toEqual([])
+    expect(misfits(plantedBugs, repository)).toEqual([])
   })
 
   it('leaves valid JavaScript, for every bug of the suite', () => {
-    const broken = plantedBugs.filter(({ edits }) =>
-      edits.some(({ file, find, replace }) => {
-        const text = readFileSync(path.resolve(import.meta.dirname, '../../../dist', file), 'utf8')
-        const options = { fileName: file, reportDiagnostics: true }
-        return ts.transpileModule(edited(text, find, replace, file), options).diagnostics?.length
-      }),
-    )
+    const hasSyntaxError = (edit: Edit) =>
+      ts.transpileModule(patched(edit, repository), { fileName: edit.file, reportDiagnostics: true }).diagnostics?.length
+    const broken = plantedBugs.filter(({ edits }) => edits.some(hasSyntaxError))
     expect(broken.map(({ name }) => name)).toEqual([])
   })
 
