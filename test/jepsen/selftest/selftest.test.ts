@@ -73,7 +73,8 @@ describe('a planted bug', () => {
 
   it('leaves valid JavaScript, for every bug of the suite', () => {
     const hasSyntaxError = (edit: Edit) =>
-      ts.transpileModule(patched(edit, repository), { fileName: edit.file, reportDiagnostics: true }).diagnostics?.length
+      ts.transpileModule(patched(edit, repository), { fileName: edit.file, reportDiagnostics: true }).diagnostics
+        ?.length
     const broken = plantedBugs.filter(({ edits }) => edits.some(hasSyntaxError))
     expect(broken.map(({ name }) => name)).toEqual([])
   })
