@@ -10,7 +10,15 @@ import { FrameKind } from '../wire/frame.ts'
 import { limits } from '../wire/limits.ts'
 import { Extension } from '../wire/values/value-types.ts'
 import { areas, checkArrows, checkFolderSizes } from './tidy/arrows.ts'
-import { checkAnchors, checkLimits, checkPaths, checkQuotes, checkTable, tableRows } from './tidy/documents.ts'
+import {
+  checkAnchors,
+  checkLimits,
+  checkLogMessages,
+  checkPaths,
+  checkQuotes,
+  checkTable,
+  tableRows,
+} from './tidy/documents.ts'
 import { checkPurity } from './tidy/purity.ts'
 import {
   checkDeadExports,
@@ -257,6 +265,15 @@ describe('the documents', () => {
   it.each(quoting)('%s quotes messages as nodes write them', (file) => {
     const product = [...sources.values()].filter(({ path }) => isProduct(path))
     expect(checkQuotes(readText(file), product)).toEqual([])
+  })
+
+  it('explain each logged warning in the index of errors, or on a page that it links to', () => {
+    const index = readText('docs/reference/errors.md')
+    const linked = new Set([...index.matchAll(/\]\(([^)#]+)/g)].map(([, page]) => `docs/reference/${page}`))
+    const logging = [...sources.values()].filter(({ path }) => /^(client|node(?!\/cli))\//.test(path))
+    const unexplained = checkLogMessages([index, ...[...linked].map(readText)].join('\n'), logging)
+    const statesItsRemedy = /\$\{advice\}|ends that|pass \{ own|set maxAttempts|needs redisSentinel/
+    expect(unexplained.filter((message) => message !== 'audit' && !statesItsRemedy.test(message))).toEqual([])
   })
 
   // The other sections quote commands of Redis.

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { checkArrows, checkCycles, checkFolderSizes, FOLDER_FILES_MAX } from './arrows.ts'
-import { checkAnchors, checkLimits, checkPaths, checkQuotes, checkTable } from './documents.ts'
+import { checkAnchors, checkLimits, checkLogMessages, checkPaths, checkQuotes, checkTable } from './documents.ts'
 import { checkPurity } from './purity.ts'
 import {
   checkDeadExports,
@@ -262,5 +262,11 @@ describe('the checks of documents', () => {
     const text = 'It says `the disk is full: …`, and `only … bytes are left`. See `the disk` and `meshmq is not asked`.'
     expect(checkQuotes(text, sources)).toEqual([])
     expect(checkQuotes('It says `the disk is empty`.', sources)).toHaveLength(1)
+  })
+
+  it('find logged messages that no document quotes', () => {
+    const sources = [{ text: "logger.error('the disk is full', {}); warn(\n  `the peer is slow`); logger.info('ok')" }]
+    expect(checkLogMessages('See `… disk is full` and `peer is slow`.', sources)).toEqual([])
+    expect(checkLogMessages('See `disk` and `slow`.', sources)).toEqual(['the disk is full', 'the peer is slow'])
   })
 })

@@ -159,6 +159,17 @@ export function checkQuotes(markdown: string, sources: Iterable<{ readonly text:
     .map((part) => `'${part}' is quoted, but no source contains it`)
 }
 
+/** A call that logs a warning or an error, with a literal as its message. */
+const LOG_CALL = /(?:logger\.error|\bwarn)\(\s*(['"`])((?:(?!\1).)+)\1/g
+
+/** Returns the logged messages of which the document quotes no phrase. */
+export function checkLogMessages(markdown: string, sources: Iterable<{ readonly text: string }>): string[] {
+  const fragments = [...markdown.matchAll(/`([^`\n]+)`/g)].flatMap(([, quote]) => quote!.split('…'))
+  const phrases = fragments.map((part) => part.trim()).filter((part) => part.includes(' '))
+  const messages = [...sources].flatMap(({ text }) => [...text.matchAll(LOG_CALL)].map(([, , message]) => message!))
+  return messages.filter((message) => !phrases.some((phrase) => message.includes(phrase)))
+}
+
 /** A cache: each document is compared with all sources. */
 const knownLines = new WeakMap<object, string>()
 
