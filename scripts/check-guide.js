@@ -43,7 +43,9 @@ function guidePages() {
 function referencePages() {
   const index = readFileSync(path.join(root, 'docs/reference/README.md'), 'utf8')
   const section = index.split(/^## /m).find((each) => each.startsWith('The SDK\n'))
-  return [...section.matchAll(/^\| \[.*?\]\((.*?)\)/gm)].map(([, page]) => path.join('docs/reference', page))
+  const pages = [...section.matchAll(/\]\(([\w-]+\.md)\)/g)].map(([, page]) => path.join('docs/reference', page))
+  if (pages.length === 0) throw new Error('the section "The SDK" of docs/reference/README.md links to no page')
+  return pages
 }
 
 function readExamples(page) {
