@@ -245,6 +245,7 @@ describe('the documents', () => {
     'bucket',
     'capacity',
     'cluster',
+    'errors',
     'failures',
     'flows',
     'groups',
