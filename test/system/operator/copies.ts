@@ -23,11 +23,17 @@ const copyOf = (ledgers: Map<string, Ledger>) => new Map([...ledgers].map(([name
 async function verified(site: Site, content: Buffer, ledgers: Map<string, Ledger>) {
   const { state } = await readContents({ name: 'backup', parts: partsOf(content) }, GROUP.id)
   const { machine, missingMessages, refersTo } = state!
-  for (const { key = '', first, next } of missingMessages)
-    if (!site.destroyed.has(segmentNameIn(key)!))
+  const ledger = ledgers.get(ORDERS)!
+  for (const { key, first, next } of missingMessages) {
+    // A site that was restored from an incomplete backup lacks these messages too, and has no object for them.
+    const offsets = Array.from({ length: next - first }, (_, i) => first + i)
+    const isLost =
+      key === undefined ? offsets.every((offset) => ledger.mayLack(offset)) : site.destroyed.has(segmentNameIn(key)!)
+    if (!isLost)
       throw new Violation('a backup has every intact message', `it lacks the offsets ${first} to ${next - 1}`)
+  }
   // From now on, only the messages that the backup names may be missing.
-  ledgers.get(ORDERS)!.accepted = [...missingMessages]
+  ledger.accepted = [...missingMessages]
   return {
     content,
     ledgers,
