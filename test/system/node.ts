@@ -211,6 +211,11 @@ export class SimulatedNode {
     this.#world.trace.note('jump', this.id, ms)
   }
 
+  /** Corrects the wall clock if it is behind. */
+  catchUpClock(): void {
+    if (this.#wallOffsetMs < 0) this.jump(-this.#wallOffsetMs)
+  }
+
   /**
    * A node that has lost its boot counter needs a wall clock that has not gone back. So each start sets the clock to
    * its largest offset so far, until a process has stored a counter again.

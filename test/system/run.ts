@@ -281,6 +281,8 @@ class Run {
     this.#shared.isCalm = true
     for (const node of this.#nodes) {
       node.disk.latency = fastDisk
+      // `deliverAt` follows the clocks of a majority, so its messages would wait for as long as those are behind.
+      if (this.#features.deliverAtChance > 0) node.catchUpClock()
       // The process is about to exit because of the failure. The restarted process finds a working disk.
       if (node.disk.isFailing) node.crash()
       node.start()
