@@ -50,8 +50,8 @@ export async function audit(history: History, cluster: CheckContext): Promise<vo
   const isOffloading = history.confirmed(OFFLOADED).length > 0
   for (const { id, release } of nodes) {
     await runAt(cluster, history, `streams-${id}`, id, async (context) => {
-      for (const topic of history.tables.keys()) await checkTable(context, topic)
       const served: Protocol[] = release === 'released' ? ['sdk'] : protocols
+      if (served.includes('kafka')) for (const topic of history.tables.keys()) await checkTable(context, topic)
       for (const stream of existing([...STREAMS, ...history.streams])) {
         const able = served.filter((protocol) => protocol !== 'redis' || !history.values.has(stream))
         for (const protocol of STREAMS.includes(stream) ? able : [random.pick(able)]) {
