@@ -137,8 +137,11 @@ export async function moveToReplica(world: World): Promise<void> {
     if (!((await world.attempt(() => admin.setBucket('s3://empty/prod'))) instanceof Error))
       throw new Violation('only a bucket with a claim or objects is accepted', 'an empty one is')
   }
+  // The replica may be older than the folder of a restored cluster. The operator then follows the error's advice.
+  const expected = (await world.production.offloaded()).filter(({ object }) => !object.isLost)
+  const acceptMissing = expected.length > 0 && !expected.some(({ object }) => objects.has(object.key))
   for (let times = world.draws('repeatedSteps', 0.3) ? 2 : 1; times > 0; times--)
-    await world.retry(SUCCEEDS, () => admin.setBucket(stores.url))
+    await world.retry(SUCCEEDS, () => admin.setBucket(stores.url, { acceptMissing }))
 }
 
 /** Somebody deletes all objects that are not segments. */
