@@ -69,7 +69,9 @@ it('A connection with an unread response is closed when its memory is needed', a
   const queue = await newQueue(sqs)
   const socket = await stall(sqs)
   await queue.send('x'.repeat(MIB))
-  expect(await eventually(() => queue.receive())).toHaveLength(1)
+  // After a throttled receive, the queue is empty until the node has put the message back.
+  const message = await eventually(async () => (await queue.receive())[0])
+  expect(message!.Body).toHaveLength(MIB)
   await eventually(() => socket.resume().destroyed)
   expect(socket.bytesRead).toBeLessThan(12 * MIB)
 })
