@@ -70,8 +70,9 @@ it('A connection with an unread response is closed when its memory is needed', a
   const socket = await stall(sqs)
   await queue.send('x'.repeat(MIB))
   // After a throttled receive, the queue is empty until the node has put the message back.
-  const message = await eventually(async () => (await queue.receive())[0])
-  expect(message!.Body).toHaveLength(MIB)
+  const messages = await eventually(() => queue.receive().then((all) => all.length > 0 && all))
+  expect(messages).toHaveLength(1)
+  expect(messages[0]!.Body).toHaveLength(MIB)
   await eventually(() => socket.resume().destroyed)
   expect(socket.bytesRead).toBeLessThan(12 * MIB)
 })
