@@ -139,7 +139,9 @@ export async function moveToReplica(world: World): Promise<void> {
   }
   // The replica may be older than the folder of a restored cluster. The operator then follows the error's advice.
   const expected = (await world.production.offloaded()).filter(({ object }) => !object.isLost)
-  const acceptMissing = expected.length > 0 && !expected.some(({ object }) => objects.has(object.key))
+  const folder = (await world.production.bucket()).current?.folder
+  const hasClaim = [...objects.keys()].some((key) => key.includes(`/${folder}/`) && !isSegmentKey(key))
+  const acceptMissing = expected.length > 0 && !hasClaim && !expected.some(({ object }) => objects.has(object.key))
   for (let times = world.draws('repeatedSteps', 0.3) ? 2 : 1; times > 0; times--)
     await world.retry(SUCCEEDS, () => admin.setBucket(stores.url, { acceptMissing }))
 }
