@@ -17,6 +17,7 @@ import {
   checkPaths,
   checkQuotes,
   checkTable,
+  linkTargets,
   tableRows,
 } from './tidy/documents.ts'
 import { checkPurity } from './tidy/purity.ts'
@@ -268,9 +269,9 @@ describe('the documents', () => {
     expect(checkQuotes(readText(file), product)).toEqual([])
   })
 
-  it('explain each logged warning in the index of errors, or on a page that it links to', () => {
+  it('explain each logged warning in the error reference, or on a page that it links to', () => {
     const index = readText('docs/reference/errors.md')
-    const linked = new Set([...index.matchAll(/\]\(([^)#]+)/g)].map(([, page]) => `docs/reference/${page}`))
+    const linked = new Set(linkTargets(index).map((page) => `docs/reference/${page}`))
     const logging = [...sources.values()].filter(({ path }) => /^(client|node(?!\/cli))\//.test(path))
     const unexplained = checkLogMessages([index, ...[...linked].map(readText)].join('\n'), logging)
     const statesItsRemedy = /\$\{advice\}|ends that|pass \{ own|set maxAttempts|needs redisSentinel/

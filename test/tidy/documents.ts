@@ -89,6 +89,11 @@ export function checkLimits(markdown: string, limits: Readonly<Record<string, nu
   return [...problems, ...[...undocumented].map((name) => `'${name}' is in no table`)]
 }
 
+/** Returns the targets of a document's links as written, without their anchors. */
+export function linkTargets(markdown: string): string[] {
+  return [...markdown.matchAll(/\]\(([^)#]+)/g)].map(([, target]) => target!)
+}
+
 /** Returns the files that a document links to, but that do not exist. `folder` is the document's own. */
 export function checkLinks(markdown: string, folder: string, exists: (file: string) => boolean): string[] {
   const problems: string[] = []

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
 import { RELEASES } from '../releases/releases.ts'
-import { checkLinks } from './documents.ts'
+import { checkLinks, linkTargets } from './documents.ts'
 import { readText } from './sources.ts'
 
 const WORDS_MAX = 28_000
@@ -66,8 +66,7 @@ it.each([
   [UPGRADE_STEPS, 'docs/upgrade'],
   ['docs/reference/README.md', 'docs/reference'],
 ])('%s links to every page of %s', (index, folder) => {
-  const links = [...readText(index).matchAll(/\]\(([^)#]+)/g)]
-  const linked = links.map(([, target]) => path.posix.join(path.posix.dirname(index), target!))
+  const linked = linkTargets(readText(index)).map((target) => path.posix.join(path.posix.dirname(index), target))
   expect(pagesIn(folder).filter((page) => page !== index && !linked.includes(page))).toEqual([])
 })
 
