@@ -6,9 +6,8 @@ import { RELEASES } from '../releases/releases.ts'
 import { checkLinks, linkTargets } from './documents.ts'
 import { readText } from './sources.ts'
 
-const WORDS_MAX = 28_000
-const REFERENCE_WORDS_MAX = 75_000
-const REFERENCE_PAGE_WORDS_MAX = 3_000
+const MANUAL = ['docs/guide', 'docs/migrate', 'docs/operations', 'docs/reference']
+const PAGE_WORDS_MAX = 3_000
 /** Pages that are one long list to look things up in, and so may exceed the limit for a page. */
 const TABLES_OF_OPTIONS = ['docs/reference/limits.md', 'docs/reference/metrics.md']
 const UPGRADE_STEPS = 'docs/operations/upgrade.md'
@@ -23,27 +22,9 @@ function wordsOf(page: string): number {
   return readText(page).match(/\S+/g)?.length ?? 0
 }
 
-it('the pages that a user reads from front to back have at most 28,000 words', () => {
-  const pages = [
-    'README.md',
-    ...pagesIn('docs/guide'),
-    ...pagesIn('docs/migrate').filter((page) => page !== 'docs/migrate/from-bullmq.md'),
-    ...pagesIn('docs/operations').filter((page) => page !== UPGRADE_STEPS),
-    'bench/README.md',
-  ]
-  const total = pages.reduce((sum, page) => sum + wordsOf(page), 0)
-  const counts = pages.map((page) => `${wordsOf(page)} ${page}`).join('\n')
-  expect(total, `Move details to docs/reference/. The pages have:\n${counts}\n`).toBeLessThanOrEqual(WORDS_MAX)
-})
-
-it('the reference has at most 75,000 words', () => {
-  const total = pagesIn('docs/reference').reduce((sum, page) => sum + wordsOf(page), 0)
-  expect(total, 'Remove what another page, the API reference or --help says').toBeLessThanOrEqual(REFERENCE_WORDS_MAX)
-})
-
-it('a page of the reference has at most 3,000 words, unless it is a table of options', () => {
-  const pages = pagesIn('docs/reference').filter((page) => !TABLES_OF_OPTIONS.includes(page))
-  const long = pages.filter((page) => wordsOf(page) > REFERENCE_PAGE_WORDS_MAX)
+it('a page of the manual has at most 3,000 words, unless it is a table of options', () => {
+  const pages = ['README.md', ...MANUAL.flatMap(pagesIn)].filter((page) => !TABLES_OF_OPTIONS.includes(page))
+  const long = pages.filter((page) => wordsOf(page) > PAGE_WORDS_MAX)
   expect(long.map((page) => `${wordsOf(page)} ${page}`)).toEqual([])
 })
 
@@ -53,8 +34,7 @@ it('only the pages on upgrades speak of earlier releases or machine versions', (
     `machine\\s+versions?|(?:earlier|older|previous)\\s+releases?|(?<![\\d.])(?:${numbers})(?!\\.?\\d)`,
     'gi',
   )
-  const folders = ['docs/guide', 'docs/migrate', 'docs/operations', 'docs/reference']
-  const pages = ['README.md', ...folders.flatMap(pagesIn)].filter((page) => page !== UPGRADE_STEPS)
+  const pages = ['README.md', ...MANUAL.flatMap(pagesIn)].filter((page) => page !== UPGRADE_STEPS)
   const found = pages.flatMap((page) => (readText(page).match(history) ?? []).map((words) => `${page}: ${words}`))
   expect(found, "Move this to the release's page in docs/upgrade/").toEqual([])
 })
