@@ -1,6 +1,7 @@
 /** Calls for operators: settings of queues, and queries about all queues and the cluster. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type {
   BackupCursor,
@@ -12,19 +13,14 @@ import type {
   TopicRoute,
   UserInfo,
 } from '../../wire/frames/queries.ts'
-import {
-  CLUSTER_LIMITS_VERSION,
-  type LimitName,
-  type LimitUsage,
-  limitProblem,
-} from '../../wire/model/cluster-limits.ts'
+import { type LimitName, type LimitUsage, limitProblem } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
 import type { BullmqQueuePage } from '../../wire/model/management/bullmq.ts'
 import type { ClusterStatus } from '../../wire/model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage } from '../../wire/model/management/groups.ts'
-import { KEYSPACE_VERSION, type RedisUsage, residentPrefixesProblem } from '../../wire/model/management/keyspace.ts'
+import { type RedisUsage, residentPrefixesProblem } from '../../wire/model/management/keyspace.ts'
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../../wire/model/management/redis-keys.ts'
@@ -33,7 +29,6 @@ import type { AccessKey } from '../../wire/model/permissions.ts'
 import {
   type ListedPolicy,
   listedPolicyOf,
-  POLICIES_VERSION,
   POLICY_FIELDS,
   type Policy,
   type PolicyName,
@@ -101,11 +96,6 @@ import {
   VirtualHosts,
 } from './virtual-hosts.ts'
 
-/** The machine versions that introduced overrides, `route`, backups, and the history of a single queue. */
-const OVERRIDE_VERSION = 4
-const ROUTE_VERSION = 4
-const BACKUP_VERSION = 4
-const QUEUE_HISTORY_VERSION = 5
 const BACKUP_TRIES_MAX = 5
 const BACKUP_RETRY_MS = 1_000
 
@@ -193,7 +183,7 @@ export class Admin {
     if (name !== undefined) {
       checkQueueName(name)
       // Wait for support, because an older node would ignore the name and return the whole cluster's history.
-      await this.#untilInForce(QUEUE_HISTORY_VERSION, 'history of single queues', signal)
+      await this.#untilInForce(featureVersions.queueHistory, 'history of single queues', signal)
     }
     const rows = await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)
     return rows.map(historyPoint)
@@ -236,14 +226,14 @@ export class Admin {
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
   async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
     const signal = this.#session.signalOf('queueOverrides', options, { tolerates: 'all' })
-    await this.#untilInForce(OVERRIDE_VERSION, 'settings by operators', signal)
+    await this.#untilInForce(featureVersions.overrides, 'settings by operators', signal)
     return await this.#session.requests.query('overrides', { consistent: true }, { signal })
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   async policies(options?: CallOptions): Promise<ListedPolicy[]> {
     const signal = this.#session.signalOf('policies', options, { tolerates: 'all' })
-    await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
+    await this.#untilInForce(featureVersions.policies, 'policies', signal)
     return await this.#session.requests.query('policies', { consistent: true }, { signal })
   }
 
@@ -256,7 +246,7 @@ export class Admin {
     const signal = this.#session.signalOf('setPolicy', options)
     rejectUnknown('setPolicy', policy, POLICY_FIELDS)
     rejectProblem(policyProblem(policy ?? {}))
-    const leftMs = await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
+    const leftMs = await this.#untilInForce(featureVersions.policies, 'policies', signal)
     await this.#session.publisher.command({ type: 'setPolicy', ...listedPolicyOf(policy) }, leftMs, undefined, signal)
   }
 
@@ -266,7 +256,7 @@ export class Admin {
     rejectUnknown('removePolicy', name, POLICY_FIELDS)
     rejectProblem(policyNameProblem(name ?? {}))
     const { policy, virtualHost, operator } = name
-    const leftMs = await this.#untilInForce(POLICIES_VERSION, 'policies', signal)
+    const leftMs = await this.#untilInForce(featureVersions.policies, 'policies', signal)
     const command = { type: 'removePolicy', policy, ...defined({ virtualHost, operator }) } as const
     await this.#session.publisher.command(command, leftMs, undefined, signal)
   }
@@ -279,7 +269,7 @@ export class Admin {
   async route(topic: string | Topic, options?: RouteOptions): Promise<TopicRoute> {
     const query = readRoute(partsOf(topic).name, options)
     const signal = options?.signal
-    await this.#untilInForce(ROUTE_VERSION, "'route'", signal)
+    await this.#untilInForce(featureVersions.route, "'route'", signal)
     return await this.#session.requests.query('route', query, { signal })
   }
 
@@ -372,7 +362,7 @@ export class Admin {
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
   async limits(options?: CallOptions): Promise<LimitUsage[]> {
     const signal = this.#session.signalOf('limits', options, { tolerates: 'all' })
-    await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
+    await this.#untilInForce(featureVersions.clusterLimits, 'limits that can be set', signal)
     return await this.#session.requests.query('limits', { consistent: true }, { signal })
   }
 
@@ -383,7 +373,7 @@ export class Admin {
   async setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
     const signal = this.#session.signalOf('setLimit', options, { tolerates: 'all' })
     rejectProblem(limitProblem(name, value))
-    const leftMs = await this.#untilInForce(CLUSTER_LIMITS_VERSION, 'limits that can be set', signal)
+    const leftMs = await this.#untilInForce(featureVersions.clusterLimits, 'limits that can be set', signal)
     await this.#session.publisher.command({ type: 'setLimit', limit: name, value }, leftMs, undefined, signal)
   }
 
@@ -425,7 +415,7 @@ export class Admin {
   async setResidentPrefixes(prefixes: readonly string[] | null, options?: CallOptions): Promise<void> {
     const signal = this.#session.signalOf('setResidentPrefixes', options)
     rejectProblem(residentPrefixesProblem(prefixes))
-    const leftMs = await this.#untilInForce(KEYSPACE_VERSION, 'resident prefixes', signal)
+    const leftMs = await this.#untilInForce(featureVersions.keyspace, 'resident prefixes', signal)
     await this.#session.publisher.command({ type: 'setResidentPrefixes', prefixes }, leftMs, undefined, signal)
   }
 
@@ -499,7 +489,7 @@ export class Admin {
     })
     const refer = flag('refer', options?.refer, false)
     const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
-    await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
+    await this.#untilInForce(featureVersions.backups, "'backup'", signal)
     let cursor: BackupCursor | undefined
     do {
       const query = {
@@ -551,7 +541,7 @@ export class Admin {
    */
   async exportDefinitions(options?: CallOptions): Promise<Definitions> {
     const signal = this.#session.signalOf('exportDefinitions', options, { tolerates: 'all' })
-    await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
+    await this.#untilInForce(featureVersions.backups, 'definitions', signal)
     return await exportDefinitions(this.#session, signal)
   }
 
@@ -563,7 +553,7 @@ export class Admin {
   async importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
     const signal = this.#session.signalOf('importDefinitions', options, { known: ['dryRun', 'signal'] })
     const checked = readDefinitions(definitions)
-    await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
+    await this.#untilInForce(featureVersions.backups, 'definitions', signal)
     await importDefinitions(checked, this.#session, this.#settings, signal, options?.dryRun === true)
   }
 
@@ -603,7 +593,11 @@ export class Admin {
   ) {
     checkPattern(queues)
     const versions = Object.keys(settings ?? {}).map((name) => queueSettings[name as QueueSettingName].machineVersion)
-    const leftMs = await this.#untilInForce(Math.max(OVERRIDE_VERSION, ...versions), 'settings by operators', signal)
+    const leftMs = await this.#untilInForce(
+      Math.max(featureVersions.overrides, ...versions),
+      'settings by operators',
+      signal,
+    )
     const command = { type: 'overrideSettings', queues, settings } as const
     await this.#session.publisher.command(command, leftMs, undefined, signal)
   }

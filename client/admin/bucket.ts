@@ -1,8 +1,9 @@
 /** Sets, describes and checks the bucket to which streams offload their segments. */
+
 import { nanoid } from 'nanoid'
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import {
-  BUCKET_VERSION,
   type BucketCheck,
   type BucketStatus,
   type BucketTask,
@@ -129,6 +130,6 @@ export class BucketCalls {
   }
 
   #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(BUCKET_VERSION, 'a bucket', this.#timeoutMs, signal)
+    return this.#session.machineVersion.until(featureVersions.bucket, 'a bucket', this.#timeoutMs, signal)
   }
 }

@@ -5,18 +5,15 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, QueryRequest } from '../../wire/frames/queries.ts'
-import { CLUSTER_LIMITS_VERSION, defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
+import { defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
-import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
-import { KEYSPACE_VERSION } from '../../wire/model/management/keyspace.ts'
-import { METADATA_VERSION } from '../../wire/model/management/metadata.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
-import { listedPolicyOf, POLICIES_VERSION } from '../../wire/model/policies/policy.ts'
+import { listedPolicyOf } from '../../wire/model/policies/policy.ts'
 import { amqpDefaultsOf } from '../../wire/model/protocol-defaults.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
-import { VIRTUAL_HOSTS_VERSION } from '../../wire/model/virtual-host.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { defined, type Settings } from '../base/options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
@@ -158,16 +155,21 @@ async function untilSupported(
     await session.machineVersion.until(machineVersion, `setting '${name}'`, settings.publishTimeoutMs, signal)
   }
   if (policies.length > 0)
-    await session.machineVersion.until(POLICIES_VERSION, 'policies', settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(featureVersions.policies, 'policies', settings.publishTimeoutMs, signal)
   if (virtualHostMetadata.length > 0)
-    await session.machineVersion.until(METADATA_VERSION, 'metadata of virtual hosts', settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(
+      featureVersions.metadata,
+      'metadata of virtual hosts',
+      settings.publishTimeoutMs,
+      signal,
+    )
   if (streams.some(({ offload }) => offload))
-    await session.machineVersion.until(BUCKET_VERSION, "'offload'", settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(featureVersions.bucket, "'offload'", settings.publishTimeoutMs, signal)
   if (limits !== undefined) {
-    await session.machineVersion.until(CLUSTER_LIMITS_VERSION, 'limits', settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(featureVersions.clusterLimits, 'limits', settings.publishTimeoutMs, signal)
   }
   if (residentPrefixes)
-    await session.machineVersion.until(KEYSPACE_VERSION, 'resident prefixes', settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(featureVersions.keyspace, 'resident prefixes', settings.publishTimeoutMs, signal)
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
     schedules: schedules.length > 0,
@@ -180,7 +182,8 @@ async function untilSupported(
     'imported passwords': users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password)),
   }
   for (const [feature, isUsed] of Object.entries(features)) {
-    if (isUsed) await session.machineVersion.until(VIRTUAL_HOSTS_VERSION, feature, settings.publishTimeoutMs, signal)
+    if (isUsed)
+      await session.machineVersion.until(featureVersions.virtualHosts, feature, settings.publishTimeoutMs, signal)
   }
 }
 

@@ -1,6 +1,7 @@
 /** Manages the users of the cluster: their credentials, permissions and quotas. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
@@ -9,7 +10,6 @@ import {
   accessKeyProblem,
   type DeniedPatterns,
   deniedProblem,
-  FINE_PERMISSIONS_VERSION,
   hasFinePatterns,
   loginNameProblem,
   patternPermissions,
@@ -17,15 +17,11 @@ import {
   plainPermissions,
   type UserRights,
 } from '../../wire/model/permissions.ts'
-import { LATER_QUOTAS, LATER_QUOTAS_VERSION, QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
+import { LATER_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
-const USERS_VERSION = 4
-/** The machine version that introduced quotas and denied patterns. */
-const QUOTAS_VERSION = 5
-const ACCESS_KEYS_VERSION = 5
 const PERMISSIONS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]
 
 /** The changes of `admin.setUser`. Fields that are not named stay as they are. */
@@ -96,24 +92,29 @@ export async function untilLimitsApply(
 ): Promise<void> {
   if (scram || hasFinePatterns({ rights, denied })) {
     const feature = scram ? 'logins with SCRAM' : "prefix patterns and the permissions 'read', 'write' and 'configure'"
-    await session.machineVersion.until(FINE_PERMISSIONS_VERSION, feature, settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(featureVersions.finePermissions, feature, settings.publishTimeoutMs, signal)
   }
   if (rights?.policymaker !== undefined) {
     const feature = "users with the permission 'policymaker'"
-    await session.machineVersion.until(FINE_PERMISSIONS_VERSION, feature, settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(featureVersions.finePermissions, feature, settings.publishTimeoutMs, signal)
   }
   if (Object.keys(defined(accessKeys ?? {})).length > 0) await untilAccessKeysApply(session, settings, signal)
   if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
   const later = LATER_QUOTAS.find((quota) => quotas[quota] !== undefined)
   if (later !== undefined) {
     await session.machineVersion.until(
-      LATER_QUOTAS_VERSION,
+      featureVersions.storageAndProtocolQuotas,
       `quotas such as '${later}'`,
       settings.publishTimeoutMs,
       signal,
     )
   }
-  await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
+  await session.machineVersion.until(
+    featureVersions.quotas,
+    'quotas and denied patterns',
+    settings.publishTimeoutMs,
+    signal,
+  )
 }
 
 export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
@@ -215,7 +216,7 @@ export async function preventLockout(
 }
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {
-  await session.machineVersion.until(USERS_VERSION, 'users', settings.publishTimeoutMs, signal)
+  await session.machineVersion.until(featureVersions.users, 'users', settings.publishTimeoutMs, signal)
 }
 
 async function untilAccessKeysApply(
@@ -223,7 +224,7 @@ async function untilAccessKeysApply(
   settings: Settings,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  await session.machineVersion.until(ACCESS_KEYS_VERSION, 'access keys', settings.publishTimeoutMs, signal)
+  await session.machineVersion.until(featureVersions.accessKeys, 'access keys', settings.publishTimeoutMs, signal)
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {

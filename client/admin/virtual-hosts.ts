@@ -1,14 +1,11 @@
 /** Lists, adds and removes virtual hosts. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/queries.ts'
-import {
-  METADATA_VERSION,
-  type VirtualHostMetadata,
-  virtualHostMetadataProblem,
-} from '../../wire/model/management/metadata.ts'
-import { ROOT_HOST, VIRTUAL_HOSTS_VERSION, virtualHostProblem } from '../../wire/model/virtual-host.ts'
+import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/management/metadata.ts'
+import { ROOT_HOST, virtualHostProblem } from '../../wire/model/virtual-host.ts'
 import { defined, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
@@ -62,7 +59,12 @@ export class VirtualHosts {
     if (metadata !== undefined) {
       const problem = virtualHostMetadataProblem(metadata)
       if (problem !== undefined) throw new MeshError('Validation', problem)
-      await this.#session.machineVersion.until(METADATA_VERSION, 'metadata of virtual hosts', this.#timeoutMs, signal)
+      await this.#session.machineVersion.until(
+        featureVersions.metadata,
+        'metadata of virtual hosts',
+        this.#timeoutMs,
+        signal,
+      )
     }
     await this.#untilSupported(signal)
     await this.#command(
@@ -110,7 +112,7 @@ export class VirtualHosts {
   }
 
   #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(VIRTUAL_HOSTS_VERSION, 'virtual hosts', this.#timeoutMs, signal)
+    return this.#session.machineVersion.until(featureVersions.virtualHosts, 'virtual hosts', this.#timeoutMs, signal)
   }
 }
 

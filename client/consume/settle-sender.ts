@@ -6,6 +6,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { errorBytesMax } from '../../wire/frames/error-table.ts'
 import { type JobReport, reportBytes } from '../../wire/frames/job-reports.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
@@ -26,11 +27,6 @@ export interface Settle extends Settlement {
   readonly delivery: number
   readonly report?: JobReport | undefined
 }
-
-/** The machine version that introduced the outcomes `failed` and `postponed`, and error texts in settles. */
-const FAILURES_VERSION = 4
-/** The machine version from which a settle can carry the name and the stack trace of the handler's error. */
-const ERROR_DETAILS_VERSION = 5
 
 export interface SettleCallbacks {
   /** Called for a range of deliveries that were no longer in flight when their settles reached the cluster. */
@@ -134,7 +130,7 @@ export class SettleSender {
   /** The settle gets an item of its own. The flush merges adjacent items with the same error. */
   #addWithError({ consumer, delivery, outcome, ms, error, errorName, errorStack }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
-    const details = this.#context.machineVersion.isUsable(ERROR_DETAILS_VERSION) && { errorName, errorStack }
+    const details = this.#context.machineVersion.isUsable(featureVersions.errorDetails) && { errorName, errorStack }
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, ...details })
   }
 
@@ -276,11 +272,11 @@ export class SettleSender {
     await Promise.all([...this.#inFlight].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
-  /** Adapts a settle for a cluster whose machine version is below `FAILURES_VERSION`. */
+  /** Adapts a settle for a cluster whose machine version is below `featureVersions.failures`. */
   #downgrade(settle: Settle): Settle {
     const { outcome, error } = settle
     if (outcome <= SettleOutcome.extended && error === undefined) return settle
-    if (this.#context.machineVersion.isUsable(FAILURES_VERSION)) return settle
+    if (this.#context.machineVersion.isUsable(featureVersions.failures)) return settle
     const { consumer, delivery, ms } = settle
     return { consumer, delivery, outcome: fallbackOutcomes[outcome] ?? outcome, ms }
   }

@@ -1,10 +1,10 @@
 /** The source or destination stream of a link, with the history of Raft terms of its cluster. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
-import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
-import { type Coverage, LINKS_VERSION, type LinkRecord } from '../../wire/model/links/link.ts'
+import type { Coverage, LinkRecord } from '../../wire/model/links/link.ts'
 import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/links/term-history.ts'
 import { endsOf, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
 import { Client } from '../client.ts'
@@ -165,12 +165,12 @@ export class LinkEnd {
     if (!info.terms?.length)
       throw new MeshError(
         'Unsupported',
-        `links need machine version ${LINKS_VERSION}: upgrade all nodes of the ${this.#role}`,
+        `links need machine version ${featureVersions.links}: upgrade all nodes of the ${this.#role}`,
       )
     if (info.maxBytes !== undefined)
       throw new MeshError('Precondition', `the ${this.#role} '${this.#name}' is a store, and links copy only streams`)
-    this.session.machineVersion.learn(info.machineVersion ?? LINKS_VERSION)
-    const guardsCopies = this.session.machineVersion.isUsable(COPY_GUARDS_VERSION)
+    this.session.machineVersion.learn(info.machineVersion ?? featureVersions.links)
+    const guardsCopies = this.session.machineVersion.isUsable(featureVersions.linkAttributes)
     return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix, guardsCopies }
   }
 

@@ -1,6 +1,7 @@
 /** Keeps two links into the same cluster from delivering the same message to one stream. */
+
 import { MeshError } from '../../wire/errors.ts'
-import { COPY_GUARDS_VERSION } from '../../wire/message/attributes.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { clusterOf, type LinkRecord } from '../../wire/model/links/link.ts'
 import { includesPoint } from '../../wire/model/links/term-history.ts'
 import { endsOf } from '../../wire/model/stream.ts'
@@ -149,7 +150,7 @@ export class OtherLinks {
       const arriving = messages.filter(({ row }) => matchesAny(to.bindings, topicOf(row, other.stream, other.into)))
       if ((await this.carriedBy(link, arriving, from)).size === 0) continue
       const cause = `'${record.into}' also gets its messages from the link '${name}', by its bindings`
-      const message = `${cause}; unbind it, or upgrade this cluster to machine version ${COPY_GUARDS_VERSION}`
+      const message = `${cause}; unbind it, or upgrade this cluster to machine version ${featureVersions.linkAttributes}`
       throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
     }
     // Search for duplicates, since the stream may have got messages through its bindings while the link was stopped.

@@ -4,12 +4,11 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { limits } from '../../wire/limits.ts'
-import { DEDUP_MODE_VERSION, MAX_ATTEMPTS_VERSION } from '../../wire/message/attributes.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
-import { FLOWS_VERSION } from '../../wire/model/flow.ts'
 import {
   checkDestination,
   checkQueueName,
@@ -17,7 +16,6 @@ import {
   checkTopic,
   hasLoneSurrogate,
 } from '../../wire/model/name-checks.ts'
-import { STREAMS_VERSION } from '../../wire/model/stream.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import type { Clock } from '../base/clock.ts'
@@ -66,12 +64,6 @@ import { TopicCheckCache } from './topic-check-cache.ts'
 const BATCH_SHARE = 0.5
 /** The memory that a pending message takes in addition to its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256
-
-/** The machine versions that introduced message attributes, messages above 1 MiB, `send` and transactions. */
-const ATTRIBUTES_VERSION = 4
-const LARGE_MESSAGES_VERSION = 4
-const SEND_VERSION = 4
-const TRANSACTIONS_VERSION = 4
 
 type Item = PublishItem | CommandItem | PendingTransaction | PendingBatch
 
@@ -151,7 +143,7 @@ export class Publisher {
       }
       const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
       const wait = isSend
-        ? (this.#untilSizeSupported(message.bytes) ?? this.#untilInForce(SEND_VERSION, "'send' to a queue"))
+        ? (this.#untilSizeSupported(message.bytes) ?? this.#untilInForce(featureVersions.send, "'send' to a queue"))
         : this.#untilSupported(message)
       return this.#submit(message, timeoutMs, options?.signal, isAdmitted, validation, wait)
     } catch (error) {
@@ -192,7 +184,7 @@ export class Publisher {
     validation?: Promise<ValidationResult>,
   ): Promise<AppendAck> {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
-    const wait = this.#untilInForce(STREAMS_VERSION, 'streams')
+    const wait = this.#untilInForce(featureVersions.streams, 'streams')
     return this.#submit(message, timeoutMs, options?.signal, false, validation, wait) as Promise<AppendAck>
   }
 
@@ -245,10 +237,10 @@ export class Publisher {
     newFeature,
   }: TransactionContent): Wait | undefined {
     if (hasDedupMode) return this.#untilDedupModes()
-    if (isFlow) return this.#untilInForce(FLOWS_VERSION, 'flows')
+    if (isFlow) return this.#untilInForce(featureVersions.flows, 'flows')
     if (hasMaxAttempts) return this.#untilMaxAttempts()
-    if (newFeature !== undefined) return this.#untilInForce(STREAMS_VERSION, `${newFeature} in transactions`)
-    return this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
+    if (newFeature !== undefined) return this.#untilInForce(featureVersions.streams, `${newFeature} in transactions`)
+    return this.#untilInForce(featureVersions.transactions, 'transactions')
   }
 
   #untilReported(reported: Promise<unknown>, before: Wait | undefined): Wait {
@@ -426,10 +418,10 @@ export class Publisher {
   /** A cluster that accepts large messages also supports message attributes and `send`. */
   #untilSizeSupported({ length }: Uint8Array): Wait | undefined {
     const limit = limits.smallMessageBytesMax
-    if (length <= limit || this.#featureGate.isInForce(LARGE_MESSAGES_VERSION)) return undefined
+    if (length <= limit || this.#featureGate.isInForce(featureVersions.largeMessages)) return undefined
     return async (timeoutMs, signal) => {
       try {
-        return await this.#featureGate.until(LARGE_MESSAGES_VERSION, 'larger messages', timeoutMs, signal)
+        return await this.#featureGate.until(featureVersions.largeMessages, 'larger messages', timeoutMs, signal)
       } catch (error) {
         if (!(error instanceof MeshError) || error.code !== 'Unsupported') throw error
         const problem = `the message has ${length} bytes, above the limit of ${limit}: ${error.message}`
@@ -444,21 +436,21 @@ export class Publisher {
     if (
       untilSizeSupported !== undefined ||
       attributes === undefined ||
-      this.#featureGate.isInForce(ATTRIBUTES_VERSION)
+      this.#featureGate.isInForce(featureVersions.messageAttributes)
     ) {
       return untilSizeSupported
     }
     const names = Object.entries(attributes).flatMap(([name, value]) => (value === undefined ? [] : [`'${name}'`]))
-    return this.#untilInForce(ATTRIBUTES_VERSION, `${names.join(' and ')} of messages`)
+    return this.#untilInForce(featureVersions.messageAttributes, `${names.join(' and ')} of messages`)
   }
 
   #untilDedupModes(): Wait | undefined {
-    return this.#untilInForce(DEDUP_MODE_VERSION, 'unique and debounced jobs')
+    return this.#untilInForce(featureVersions.uniqueJobs, 'unique and debounced jobs')
   }
 
   /** A cluster that supports `maxAttempts` supports all other message options too, except `dedupMode`. */
   #untilMaxAttempts(): Wait | undefined {
-    return this.#untilInForce(MAX_ATTEMPTS_VERSION, "'maxAttempts' of messages")
+    return this.#untilInForce(featureVersions.maxAttemptsOfMessages, "'maxAttempts' of messages")
   }
 
   /** Returns undefined if no wait is needed. If the wait times out, the error message names `feature`. */

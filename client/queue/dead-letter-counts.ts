@@ -5,6 +5,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { QueueFigures } from '../../wire/model/queue-stats.ts'
@@ -21,14 +22,13 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
 
 const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
-const DEAD_LETTERS_VERSION = 4
 
 export async function countDeadLetters(
   session: Session,
   timeoutMs: number,
   options: CallOptions,
 ): Promise<LocatedDeadLetterCount[]> {
-  await session.machineVersion.until(DEAD_LETTERS_VERSION, 'dead letters', timeoutMs, options.signal)
+  await session.machineVersion.until(featureVersions.deadLetters, 'dead letters', timeoutMs, options.signal)
   const queues = await listQueues(session, options)
   const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
   // Also query the dead-letter queues named in settings. A user may read its dead letters in a queue it cannot list.

@@ -1,6 +1,7 @@
 /** Finds a message by its id. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type {
   FoundMessage,
   FoundPublish,
@@ -59,9 +60,6 @@ export interface MessageWhereabouts {
   readonly timestamp?: Date
 }
 
-const FIND_VERSION = 4
-const PUBLISH_ID_VERSION = 6
-
 export async function findMessage(
   id: string,
   signal: AbortSignal | undefined,
@@ -69,7 +67,7 @@ export async function findMessage(
   timeoutMs: number,
 ): Promise<MessageWhereabouts> {
   const { machineVersion, settles } = session
-  await machineVersion.until(FIND_VERSION, "'find'", timeoutMs, signal)
+  await machineVersion.until(featureVersions.find, "'find'", timeoutMs, signal)
   const publish = readPublishId(id, settles.idPrefix)
   if (publish === undefined)
     return resultOf(await findCopies(readId(id, settles.idPrefix), signal, session), settles.idPrefix)
@@ -94,7 +92,12 @@ export async function messagesOfPublish(
   { machineVersion, requests }: Session,
   timeoutMs: number,
 ): Promise<FoundPublish['messages']> {
-  await machineVersion.until(PUBLISH_ID_VERSION, 'the search for the id of an SNS publish', timeoutMs, signal)
+  await machineVersion.until(
+    featureVersions.findByPublishId,
+    'the search for the id of an SNS publish',
+    timeoutMs,
+    signal,
+  )
   for (let from = start; ; ) {
     const found = (await requests.query(
       'find',

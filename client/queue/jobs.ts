@@ -1,12 +1,13 @@
 /** Reads the results and the progress of a queue's jobs. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
-import { childError, FLOWS_VERSION } from '../../wire/model/flow.ts'
-import { type JobRow, LISTED_JOBS_MAX, RESULTS_VERSION } from '../../wire/model/job.ts'
+import { childError } from '../../wire/model/flow.ts'
+import { type JobRow, LISTED_JOBS_MAX } from '../../wire/model/job.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
@@ -29,7 +30,6 @@ import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 /** The pause before `queue.result` repeats its query after a retryable error, milliseconds. */
 const RETRY_MS = 250
 const LISTED_BY_DEFAULT = 20
-const DEDUP_ID_VERSION = 6
 
 /** Options of `queue.result`. */
 export interface ResultOptions {
@@ -153,7 +153,7 @@ export class JobQueries {
     rejectUnknown('flowOf', options, ['signal'], 'second')
     const { machineVersion, settles } = this.#session
     const signal = options?.signal
-    await machineVersion.until(FLOWS_VERSION, 'flows', this.#settings.publishTimeoutMs, signal)
+    await machineVersion.until(featureVersions.flows, 'flows', this.#settings.publishTimeoutMs, signal)
     const job = { ...this.#read(id), queue: this.queue, idPrefix: settles.idPrefix }
     return await readFlow(this.#consistently(signal), job)
   }
@@ -161,7 +161,7 @@ export class JobQueries {
   /** Returns a job's state in its flow. The cluster keeps the states of ended jobs until the whole flow ends. */
   async stateInFlow(id: string, signal: AbortSignal | undefined): Promise<StateInFlow | undefined> {
     const { idPrefix } = this.#session.settles
-    if (!this.#session.machineVersion.isInForce(FLOWS_VERSION) || readPublishId(id, idPrefix)) return undefined
+    if (!this.#session.machineVersion.isInForce(featureVersions.flows) || readPublishId(id, idPrefix)) return undefined
     return await readStateInFlow(this.#consistently(signal), { ...this.#read(id), queue: this.queue, idPrefix })
   }
 
@@ -192,7 +192,12 @@ export class JobQueries {
 
   async #withDedupId(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<Job | undefined> {
     const messages = [{ dedupId: checkText('dedupId', dedupId) }]
-    await this.#session.machineVersion.until(DEDUP_ID_VERSION, 'the search for results by dedupId', timeoutMs, signal)
+    await this.#session.machineVersion.until(
+      featureVersions.resultsByDedupId,
+      'the search for results by dedupId',
+      timeoutMs,
+      signal,
+    )
     const jobs = await this.#query('job', { messages }, signal, timeoutMs)
     if (jobs.length <= 1) return jobs[0]
     const problem = `several jobs of the queue '${this.queue}' have the dedupId '${dedupId}'`
@@ -216,7 +221,7 @@ export class JobQueries {
   }
 
   #untilSupported(timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(RESULTS_VERSION, 'job results', timeoutMs, signal)
+    return this.#session.machineVersion.until(featureVersions.jobResults, 'job results', timeoutMs, signal)
   }
 
   async #query(

@@ -1,5 +1,7 @@
 /** Implements `queue.purgeDeadLetters`. One command deletes a bounded number of dead letters, so it sends several. */
+
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 import { changeDeadLetters, type OwnDeadLetters } from './own-dead-letters.ts'
@@ -10,8 +12,6 @@ export interface PurgeDeadLettersOptions extends OwnDeadLetters {
   /** Stops the call, which rejects with `Aborted`. Dead letters that are already deleted stay deleted. */
   readonly signal?: AbortSignal | undefined
 }
-
-const PURGE_VERSION = 7
 
 export async function purgeDeadLetters(
   queue: string,
@@ -34,7 +34,7 @@ async function purgeIn(
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
-  await session.machineVersion.until(PURGE_VERSION, "'purgeDeadLetters'", timeoutMs, signal)
+  await session.machineVersion.until(featureVersions.purgeDeadLetters, "'purgeDeadLetters'", timeoutMs, signal)
   const counts = await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })
   // If the caller names an origin queue, send a purge command even if no dead letters from that queue are visible. The
   // cluster can then report a missing permission.

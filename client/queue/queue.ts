@@ -1,11 +1,11 @@
 /** The handle of a queue: its commands, messages and stats. The handle itself has no state. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DeadLetterCount, QueryAnswer, QueryKind, QueryRequest, QueueConsumer } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import {
   type FixedSettings,
@@ -89,11 +89,6 @@ export interface Purged {
 
 /** The maximum number of consumers that a node returns for one query. */
 const CONSUMERS_MAX = 1_000
-
-/** The machine versions that introduced changes of settings, commands such as `pause`, and queries such as `peek`. */
-const CONFIGURE_VERSION = 4
-const OPERATE_VERSION = 4
-const DEAD_LETTERS_VERSION = 4
 
 export const STATS_OPTIONS: readonly (keyof StatsOptions)[] = ['consistent', 'signal']
 
@@ -353,7 +348,8 @@ export class Queue<
   async remove(id: MessageSelector, options?: RemoveOptions): Promise<boolean> {
     if (await this.#singleMessages().remove(id, options)) return true
     const { origin, reason, signal } = options || {}
-    if ((origin ?? reason) !== undefined || !this.#session.machineVersion.isInForce(RESUMED_FLOWS_VERSION)) return false
+    if ((origin ?? reason) !== undefined || !this.#session.machineVersion.isInForce(featureVersions.resumedFlows))
+      return false
     // Ignore a missing permission here. A user may remove its own dead letters from a queue that it cannot read.
     const job = isDedupId(id) ? (await this.status(id, { signal }).catch(unlessInvisible))?.id : id
     const holder = job && (await this.#jobs().holderOfFailedParent(job, signal).catch(unlessInvisible))
@@ -525,8 +521,8 @@ export class Queue<
     const names = Object.keys(settings) as QueueSettingName[]
     const version = Math.max(0, ...names.map((name) => queueSettings[name].machineVersion))
     const { machineVersion } = this.#session
-    if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
-      return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)
+    if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(featureVersions.queueConfiguration)) {
+      return this.#configure(settings, Math.max(version, featureVersions.queueConfiguration), signal)
     }
     // The cluster may still run release 0.1.0, which has only the command `declareQueue`. That command cannot change
     // settings, and fails if the existing queue has other settings. An omitted setting counts as its default.
@@ -561,14 +557,19 @@ export class Queue<
   ): Promise<QueryAnswer<Kind>> {
     checkQueueName(this.name)
     const { machineVersion, requests } = this.#session
-    await machineVersion.until(DEAD_LETTERS_VERSION, feature, this.#settings.publishTimeoutMs, signal)
+    await machineVersion.until(featureVersions.deadLetters, feature, this.#settings.publishTimeoutMs, signal)
     return await requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
   }
 
   async #operate(feature: string, command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     checkQueueName(this.name)
     const { publishTimeoutMs } = this.#settings
-    const leftMs = await this.#session.machineVersion.until(OPERATE_VERSION, feature, publishTimeoutMs, signal)
+    const leftMs = await this.#session.machineVersion.until(
+      featureVersions.queueOperations,
+      feature,
+      publishTimeoutMs,
+      signal,
+    )
     return await this.#command(command, signal, leftMs)
   }
 

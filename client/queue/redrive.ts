@@ -4,11 +4,10 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import type { RedriveStats } from '../../wire/model/queue-stats.ts'
-import { UNREAD_MESSAGES_VERSION } from '../../wire/model/queued-message.ts'
 import { defined, flag, integer, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { OnResult } from '../publish/pending-items.ts'
@@ -56,7 +55,6 @@ export interface MoveOptions extends TransferOptions {
   readonly unread?: boolean | undefined
 }
 
-const REDRIVE_VERSION = 4
 /** The first and the longest poll interval, milliseconds. The first is short, since most redrives end quickly. */
 const POLL_MS = 50
 const POLL_MS_MAX = 1_000
@@ -91,7 +89,7 @@ export async function redrive(
   const continuesParents = onChildFailure === undefined ? undefined : true
   if (continuesParents) {
     if (onChildFailure !== 'continue') throw new MeshError('Validation', "onChildFailure of redrive must be 'continue'")
-    await session.machineVersion.until(RESUMED_FLOWS_VERSION, "'onChildFailure' of redrive", timeoutMs, signal)
+    await session.machineVersion.until(featureVersions.resumedFlows, "'onChildFailure' of redrive", timeoutMs, signal)
   }
   // Check with `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
   const hasIds = 'ids' in options
@@ -132,7 +130,9 @@ async function transfer(
 ): Promise<number> {
   const { type, queue } = command
   const [version, feature] =
-    'unread' in command ? [UNREAD_MESSAGES_VERSION, 'moving unread messages'] : [REDRIVE_VERSION, `'${type}'`]
+    'unread' in command
+      ? [featureVersions.unreadMessages, 'moving unread messages']
+      : [featureVersions.redrive, `'${type}'`]
   const leftMs = await session.machineVersion.until(version, feature, timeoutMs, signal)
   const end = (redrive: number) =>
     session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})

@@ -5,17 +5,12 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishSearch, QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
-import { RESUMED_FLOWS_VERSION } from '../../wire/model/flow.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
-import {
-  type MessagePage,
-  type MessageRef,
-  type QueuedMessage,
-  UNREAD_MESSAGES_VERSION,
-} from '../../wire/model/queued-message.ts'
+import type { MessagePage, MessageRef, QueuedMessage } from '../../wire/model/queued-message.ts'
 import { defined, flag, isOptions, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { jobsOf, readFlow, readJobPage, type SendQuery } from '../message/flow-reads.ts'
@@ -46,8 +41,6 @@ export interface RemoveOptions extends SingleMessageOptions {
   readonly abortRunning?: boolean | undefined
 }
 
-/** The machine version that introduced `list`, `get`, `remove`, `promote`, and `redrive` with `ids`. */
-const SINGLE_MESSAGES_VERSION = 5
 /**
  * How often `queue.remove` tries to delete a message. It tries again if the message changes its state between the query
  * that locates it and the command that deletes it.
@@ -121,7 +114,12 @@ export class SingleMessageCall {
     let fields = await this.#beginWith('remove', selector, options, ['abortRunning'])
     const abortsRunning = flag('abortRunning', options?.abortRunning, false)
     if (abortsRunning)
-      await this.#session.machineVersion.until(RESUMED_FLOWS_VERSION, "'abortRunning'", this.#timeoutMs, this.#signal)
+      await this.#session.machineVersion.until(
+        featureVersions.resumedFlows,
+        "'abortRunning'",
+        this.#timeoutMs,
+        this.#signal,
+      )
     const [ref] = fields.messages as [MessageRef]
     let removed = 0
     for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
@@ -141,7 +139,7 @@ export class SingleMessageCall {
       if (rows.length === 0) return removed > 0
       if (rows.some(isUnread)) {
         const feature = "'remove' of a message that its group has not read yet"
-        await this.#session.machineVersion.until(UNREAD_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
+        await this.#session.machineVersion.until(featureVersions.unreadMessages, feature, this.#timeoutMs, this.#signal)
       }
       const id = idOf(rows[0]!)
       // Retries select the message by its id, because its dedupId may belong to another message by then.
@@ -248,7 +246,7 @@ export class SingleMessageCall {
   async #begin(feature: string, options: SingleMessageOptions | undefined): Promise<void> {
     checkQueueName(this.#queue)
     this.#signal = options?.signal
-    await this.#session.machineVersion.until(SINGLE_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
+    await this.#session.machineVersion.until(featureVersions.singleMessages, feature, this.#timeoutMs, this.#signal)
   }
 
   /** Prepares a call on one message, and returns the fields of the query that locates the message. */

@@ -4,6 +4,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
@@ -24,8 +25,6 @@ import { type RawConsumeOptions, RawConsumer, type RawConsumerCallbacks } from '
 import { RawDelivery } from './raw-delivery.ts'
 
 const QUERY_RETRY_MS = 100
-/** The machine version that introduced TTLs above one year. */
-const LONG_TTL_VERSION = 5
 
 export class RawClient {
   readonly #session: Session
@@ -82,7 +81,7 @@ export class RawClient {
 
   /** The longest `ttlMs` that a message may have. A frame with a longer one would end the session. */
   get ttlMsMax(): number {
-    return this.#session.machineVersion.isUsable(LONG_TTL_VERSION) ? limits.ttlMsMax : limits.ageMsMax
+    return this.#session.machineVersion.isUsable(featureVersions.longTtl) ? limits.ttlMsMax : limits.ageMsMax
   }
 
   /** Resolves when this machine version is in force. Rejects with Unsupported at the command deadline. */

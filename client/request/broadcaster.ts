@@ -2,15 +2,12 @@
  * Sends broadcasts, and passes those that arrive to their listeners (wire/frames/broadcast.ts). A node forgets a
  * client's listeners when its socket closes, so they are registered again on each new socket.
  */
+
 import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import {
-  BROADCAST_VERSION,
-  type BroadcastCall,
-  type BroadcastNotice,
-  broadcastRowBytes,
-} from '../../wire/frames/broadcast.ts'
+import { type BroadcastCall, type BroadcastNotice, broadcastRowBytes } from '../../wire/frames/broadcast.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
@@ -87,7 +84,7 @@ export class Broadcaster {
     checkTopic(topic)
     const message = encodeRequestOrReply(body, options)
     // This wait keeps broadcasts in order, because waiting calls resume in the order in which they were made.
-    await this.#context.machineVersion.until(BROADCAST_VERSION, 'broadcast', this.#context.commandTimeoutMs)
+    await this.#context.machineVersion.until(featureVersions.broadcasts, 'broadcast', this.#context.commandTimeoutMs)
     if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
     return await this.#call(['send', ++this.#lastNumber, topic, message])
   }
@@ -96,7 +93,12 @@ export class Broadcaster {
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'listen needs a function for its messages')
     const { signal } = options
-    await this.#context.machineVersion.until(BROADCAST_VERSION, 'listen', this.#context.commandTimeoutMs, signal)
+    await this.#context.machineVersion.until(
+      featureVersions.broadcasts,
+      'listen',
+      this.#context.commandTimeoutMs,
+      signal,
+    )
     const number = ++this.#lastNumber
     const listener = new ActiveListener(pattern, handler, options, this.#context, async () => {
       if (this.#listeners.delete(number)) await this.#call(['unlisten', number]).catch(() => {})

@@ -1,4 +1,5 @@
 /** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
+import { featureVersions } from '../../wire/features.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { scheduleIdProblem } from '../../wire/model/schedule.ts'
@@ -7,8 +8,6 @@ import { awaitValidation } from '../message/schema.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { readSchedule, type Schedule, type ScheduleMessage, type ScheduleRule, scheduleOf } from './schedule.ts'
-
-const SCHEDULES_VERSION = 5
 
 type Signal = AbortSignal | undefined
 
@@ -72,7 +71,7 @@ export class Schedules {
   }
 
   #untilSupported(signal: Signal, timeoutMs = this.#timeoutMs): Promise<number> {
-    return this.#session.machineVersion.until(SCHEDULES_VERSION, 'schedules', timeoutMs, signal)
+    return this.#session.machineVersion.until(featureVersions.schedules, 'schedules', timeoutMs, signal)
   }
 }
 

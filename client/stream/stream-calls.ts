@@ -1,10 +1,10 @@
 /** Sends the commands and queries about one stream, as soon as the cluster supports streams. */
 
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
-import { BUCKET_VERSION } from '../../wire/model/management/bucket.ts'
 import { checkStreamName } from '../../wire/model/name-checks.ts'
-import { STREAMS_VERSION, type StreamInfo } from '../../wire/model/stream.ts'
+import type { StreamInfo } from '../../wire/model/stream.ts'
 import type { Settings } from '../base/options.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
@@ -44,7 +44,8 @@ export class StreamCalls {
     const { machineVersion, publisher } = this.#session
     this.#checkName(this.name)
     const { publishTimeoutMs } = this.#settings
-    const [version, what] = 'offload' in command ? [BUCKET_VERSION, "'offload'"] : [STREAMS_VERSION, 'streams']
+    const [version, what] =
+      'offload' in command ? [featureVersions.bucket, "'offload'"] : [featureVersions.streams, 'streams']
     const leftMs = machineVersion.isInForce(version)
       ? publishTimeoutMs
       : await machineVersion.until(version, what, publishTimeoutMs, signal)
@@ -72,6 +73,11 @@ export class StreamCalls {
 
   #untilSupported(signal: AbortSignal | undefined): Promise<number> {
     this.#checkName(this.name)
-    return this.#session.machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, signal)
+    return this.#session.machineVersion.until(
+      featureVersions.streams,
+      'streams',
+      this.#settings.publishTimeoutMs,
+      signal,
+    )
   }
 }

@@ -1,14 +1,10 @@
 /** Asks the members about their resources and their client connections, and answers when another member asks (ADR 57). */
+
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
-import {
-  MEMBER_QUERIES_VERSION,
-  type MemberAnswers,
-  type MemberQuery,
-  type NodeResources,
-  type SocketDetails,
-} from '../../wire/model/management/member.ts'
+import type { MemberAnswers, MemberQuery, NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
 import { isNearAlarm, type MemoryStatus } from '../../wire/model/management/memory.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { FetchClient } from '../checkpointing/fetch-client.ts'
@@ -85,7 +81,7 @@ export class MemberQueries implements Members {
       throw new MeshError('Timeout', `the connection is at the node ${node}, which does not answer`)
     throw new MeshError(
       'Unsupported',
-      `closing a connection of another node needs machine version ${MEMBER_QUERIES_VERSION}`,
+      `closing a connection of another node needs machine version ${featureVersions.memberQueries}`,
     )
   }
 
@@ -160,7 +156,7 @@ export class MemberQueries implements Members {
 
   /** Whether all members support member queries. A node of an older release would close the peer connection. */
   get #isSupported(): boolean {
-    return this.#options.replica.machine.version >= MEMBER_QUERIES_VERSION
+    return this.#options.replica.machine.version >= featureVersions.memberQueries
   }
 
   #detailsOf(id: number): SocketDetails {

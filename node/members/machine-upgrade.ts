@@ -5,6 +5,7 @@
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
+
 import {
   allMembers,
   type ChangeRejection,
@@ -13,9 +14,9 @@ import {
   type MembershipChange,
   type RaftStatus,
 } from '../../raft/index.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { NodeResources } from '../../wire/model/management/member.ts'
-import { MEMORY_ALARM_VERSION } from '../../wire/model/management/memory.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
@@ -125,7 +126,8 @@ export class MachineUpgrade implements VersionRegister {
     }
     this.#readySinceMs ??= clock.now()
     if (clock.now() - this.#readySinceMs < raiseAfterMs) return
-    if (inForce() < MEMORY_ALARM_VERSION && target >= MEMORY_ALARM_VERSION && !this.#haveHeapsRoom()) return
+    if (inForce() < featureVersions.memoryAlarm && target >= featureVersions.memoryAlarm && !this.#haveHeapsRoom())
+      return
     const done = driver.changeMembership({ type: 'raise', machineVersion: target })
     if (typeof done !== 'string') logger.info('upgrading the machine version', { machineVersion: target })
   }

@@ -2,9 +2,10 @@
 import { readdirSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { packageVersion } from '../../node/base/version.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { NEWEST_RELEASE, RELEASES } from '../releases/releases.ts'
-import { markdownIn, readText } from './sources.ts'
+import { isProduct, markdownIn, readSources, readText } from './sources.ts'
 
 it('this build reports a later version than the last release', () => {
   const [number] = packageVersion().split('-')
@@ -46,4 +47,12 @@ it('the manual has the machine version of each release, and of this build', () =
 it('each release after the first has a page on upgrading to it, and so has this build', () => {
   const versions = [...RELEASES.slice(1).map(({ version }) => version), packageVersion().split('-')[0]]
   expect(markdownIn('docs/upgrade').sort()).toEqual(versions.map((version) => `docs/upgrade/${version}.md`).sort())
+})
+
+it('each feature in the table of machine versions is used, and the SDK has no such version of its own', () => {
+  const product = [...readSources().values()].filter(({ path }) => isProduct(path))
+  const isUsed = (name: string) => product.some(({ text }) => new RegExp(`featureVersions\\.${name}\\b`).test(text))
+  expect(Object.keys(featureVersions).filter((name) => !isUsed(name))).toEqual([])
+  const withOwn = product.filter(({ path, text }) => path.startsWith('client/') && /_VERSION = \d/.test(text))
+  expect(withOwn.map(({ path }) => path)).toEqual([])
 })

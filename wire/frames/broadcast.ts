@@ -5,8 +5,6 @@
  */
 import type { ErrorCode } from '../errors.ts'
 
-export const BROADCAST_VERSION = 5
-
 export type BroadcastCall =
   | readonly [type: 'send', call: number, topic: string, message: Uint8Array]
   | readonly [type: 'listen', call: number, pattern: string]

@@ -8,6 +8,7 @@
  * The strings are present only if an attribute is a string. A column has 0 for messages without the attribute.
  * Otherwise it has the value plus 1, or the number of the string, from 1 on.
  */
+import { featureVersions } from '../features.ts'
 import { limits } from '../limits.ts'
 import { MACHINE_VERSION } from '../machine-version.ts'
 import {
@@ -84,11 +85,6 @@ export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 
 type AttributeName = keyof MessageAttributes
 
-export const MAX_ATTEMPTS_VERSION = 6
-/** The first machine version with `streamId`, `linkSource` and `skipsBindings`, the attributes that links use. */
-export const COPY_GUARDS_VERSION = 7
-export const DEDUP_MODE_VERSION = 7
-
 interface AttributeType {
   /** The attribute's limit: the most bytes if it is a string, or the highest value if it is a number. */
   readonly max: number
@@ -112,11 +108,11 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   stream: { max: limits.nameBytesMax, isText: true, machineVersion: 5 },
   keyWrite: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 5 },
   partition: { max: 2 ** 31 - 1, machineVersion: 6 },
-  maxAttempts: { max: limits.attemptsMax, machineVersion: MAX_ATTEMPTS_VERSION },
-  streamId: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: COPY_GUARDS_VERSION },
-  linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: COPY_GUARDS_VERSION },
-  skipsBindings: { max: 1, machineVersion: COPY_GUARDS_VERSION },
-  dedupMode: { max: DedupMode.debounce, machineVersion: DEDUP_MODE_VERSION },
+  maxAttempts: { max: limits.attemptsMax, machineVersion: featureVersions.maxAttemptsOfMessages },
+  streamId: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: featureVersions.linkAttributes },
+  linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: featureVersions.linkAttributes },
+  skipsBindings: { max: 1, machineVersion: featureVersions.linkAttributes },
+  dedupMode: { max: DedupMode.debounce, machineVersion: featureVersions.uniqueJobs },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8

@@ -4,9 +4,6 @@
  */
 import { defaults, limits } from '../limits.ts'
 
-/** The machine version from which limits can be set. */
-export const CLUSTER_LIMITS_VERSION = 6
-
 const MIB = 1024 ** 2
 const GIB = 1024 ** 3
 

@@ -24,9 +24,6 @@ export function isWeight(key: string): boolean {
 /** The length of the binding key that identifies an SNS subscription, in hexadecimal digits. */
 export const SUBSCRIPTION_KEY_CHARS = 16
 
-/** From this machine version on, deleting a queue suspends its SNS subscriptions instead of removing their bindings. */
-export const SUSPENDED_BINDINGS_VERSION = 6
-
 /** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
 export const DEFAULT_EXCHANGE = ''
 

@@ -1,9 +1,5 @@
 /** Flows: trees of jobs in which a parent waits for its children, as nodes describe them to clients. */
 
-export const FLOWS_VERSION = 6
-/** The machine version from which flows can be resumed, and cancelled jobs are not retried. */
-export const RESUMED_FLOWS_VERSION = 7
-
 /** The states of a job's message in its queue. Never reorder this list: checkpoints store indexes into it. */
 export const flowJobStates = ['blocked', 'waiting', 'delayed', 'running'] as const
 export type FlowJobState = (typeof flowJobStates)[number]

@@ -2,9 +2,6 @@
 
 import type { FailedChild } from './flow.ts'
 
-/** The machine version that introduced the queue setting `results`, which stores the results of jobs. */
-export const RESULTS_VERSION = 5
-
 /** How many job results a queue keeps if its setting `results` has no `max`. */
 export const DEFAULT_RESULTS_MAX = 100_000
 

@@ -6,12 +6,6 @@
 import { limits } from '../limits.ts'
 import { DEAD_LETTERS, patternProblem, VALUE_STORE } from './names.ts'
 
-/** The machine version that introduced `read`, `write` and `configure`, prefix patterns, and SCRAM verifiers. */
-export const FINE_PERMISSIONS_VERSION = 6
-
-/** From this machine version on, denying a stream, queue or key also denies other objects that hold its messages. */
-export const SOURCES_VERSION = 7
-
 /** The names of the cluster's own queues and streams begin with this. */
 const CLUSTER_PREFIX = 'meshmq.'
 

@@ -6,12 +6,6 @@
 import type { QueueSettings } from './queue-settings.ts'
 import { RETENTION_LIMITS } from './stream.ts'
 
-/**
- * The machine version that introduced two rules. A protocol's default settings stop applying once a second protocol
- * uses the queue or stream. And a client that needs a single partition can register as a reader of a stream.
- */
-export const SHARING_VERSION = 6
-
 /** The names of protocols in commands and in the state. An adapter's name is its key in the node's options. */
 export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
 

@@ -47,9 +47,6 @@ export interface MessageHandle {
   readonly unread?: UnreadHandle
 }
 
-/** The machine version from which the unread messages of a group can be removed and moved. */
-export const UNREAD_MESSAGES_VERSION = 6
-
 /**
  * Where a message is in a stream: its partition and offset. A delayed message has no offset yet, so its place in the
  * log and its due time identify it.

@@ -73,7 +73,6 @@ export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 /** The quotas that already existed in machine version 5. */
 export const FIRST_QUOTAS = QUOTAS.slice(0, QUOTAS.indexOf('diskBytes'))
 export const LATER_QUOTAS = QUOTAS.slice(FIRST_QUOTAS.length)
-export const LATER_QUOTAS_VERSION = 6
 
 export function isSizeQuota(quota: Quota): boolean {
   return quota.endsWith('Bytes')

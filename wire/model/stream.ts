@@ -7,8 +7,6 @@ import { streamNameProblem } from './names.ts'
 import type { PolicyStats } from './policies/policy.ts'
 import type { AmqpDeclaration } from './queue-settings.ts'
 
-export const STREAMS_VERSION = 5
-
 /** The limits of each partition of a stream. The oldest messages are removed as soon as one of the limits allows it. */
 export interface RetentionLimits {
   /** Messages are kept for this many milliseconds. Time in which the whole cluster is down does not count. */

@@ -7,12 +7,6 @@ import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
 import { finePermissions, isAllowed, isAllowedForSome, type Need, type Permissions, splitKind } from './permissions.ts'
 
-/**
- * The machine version that introduced virtual hosts and consistent-hash exchanges. It also raised the limits on
- * consumers, bindings and exclusive queues.
- */
-export const VIRTUAL_HOSTS_VERSION = 5
-
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'
 

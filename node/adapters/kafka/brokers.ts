@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import { MeshError } from '../../../wire/errors.ts'
-import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { pause, systemClock } from '../../base/clock.ts'
 import { parseHostPort } from '../../config/address.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
@@ -92,7 +92,7 @@ export class Brokers {
   /** Marks this node's address as stopped, so that the other nodes direct clients elsewhere. */
   stop(): void {
     this.#stopPolling()
-    if (this.#host.publicFacts.version >= STREAMS_VERSION)
+    if (this.#host.publicFacts.version >= featureVersions.streams)
       this.#host.cluster.advertise(PROTOCOL, this.#address + STOPPED)
   }
 }

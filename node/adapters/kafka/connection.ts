@@ -2,11 +2,12 @@
  * One connection of a Kafka client. Its requests take effect one after the other, and their responses keep that order.
  * Only a Produce lets the next request begin before it has its response.
  */
+
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn } from '../../base/time-slice.ts'
 import { FramedSocket } from '../shared/framed-socket.ts'
@@ -94,7 +95,7 @@ export class KafkaConnection {
     this.#onError = onError
     this.#share = new BudgetShare(host.requests)
     this.#login = new ConnectionLogin((login) => {
-      if (host.publicFacts.version < STREAMS_VERSION && host.cluster.isReady) {
+      if (host.publicFacts.version < featureVersions.streams && host.cluster.isReady) {
         throw new MeshError('Unsupported', "Kafka's clients need a cluster whose nodes all run this release")
       }
       return host.logIn(socket, login, `kafka ${this.#clientId}`.slice(0, 200))

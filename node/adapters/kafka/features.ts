@@ -1,5 +1,5 @@
 /** The feature levels in ApiVersions (KIP-584), by which clients choose their protocols, and UpdateFeatures. */
-import { TRANSACTION_EPOCHS_VERSION } from '../../../wire/model/kafka/producer.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import type { Response } from './codec/types.ts'
 import { Code } from './errors.ts'
 import type { Handler } from './request-context.ts'
@@ -7,7 +7,7 @@ import type { Handler } from './request-context.ts'
 /** The features that ApiVersions reports. A feature's level is 0 before machine version `since`, and then `level`. */
 const FEATURES = [
   { name: 'group.version', level: 1, since: 6 },
-  { name: 'transaction.version', level: 2, since: TRANSACTION_EPOCHS_VERSION },
+  { name: 'transaction.version', level: 2, since: featureVersions.kafkaTransactionEpochs },
 ] as const
 
 /** The machine version is the epoch of the features, so clients ignore outdated levels from a node that lags. */

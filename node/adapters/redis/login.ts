@@ -8,7 +8,7 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
-import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { systemClock } from '../../base/clock.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 import { errorOf, noLogin } from '../../keyspace/base/errors.ts'
@@ -118,7 +118,7 @@ export class ConnectionLogin {
       // `limitsOutput` exempts this client from the gateway's limit on unread output, which a single reply may exceed.
       // The adapter limits output itself: it runs no further request until the client has read its replies.
       client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60), { limitsOutput: true })
-      await RawClient.of(client).require(STREAMS_VERSION, 'Redis adapter')
+      await RawClient.of(client).require(featureVersions.streams, 'Redis adapter')
     } catch (error) {
       void client?.close().catch(() => {})
       if (!(error instanceof MeshError)) throw error

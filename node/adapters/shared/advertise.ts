@@ -1,6 +1,7 @@
 /** Records in the cluster's state where clients reach a port of this node, for protocols that tell clients of other nodes. */
+
 import { MeshError } from '../../../wire/errors.ts'
-import { STREAMS_VERSION } from '../../../wire/model/stream.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { every, systemClock } from '../../base/clock.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 import type { NodeConfig } from '../../config/config.ts'
@@ -26,6 +27,6 @@ export function keepAdvertised(
     const isKnown = cluster
       .endpoints(protocol)
       .some((each) => each.isRunning && each.node === config.id && each.address === address)
-    if (!isKnown && publicFacts.version >= STREAMS_VERSION) cluster.advertise(protocol, address)
+    if (!isKnown && publicFacts.version >= featureVersions.streams) cluster.advertise(protocol, address)
   })
 }

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { backgroundClock } from '../../base/clock.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AwsError } from './codec/errors.ts'
@@ -13,8 +14,6 @@ import { AwsError } from './codec/errors.ts'
  * longer than the longest long poll.
  */
 const IDLE_MS = 120_000
-/** The first machine version that has all commands which the adapter needs. */
-const MACHINE_VERSION = 5
 
 interface Pooled {
   readonly client: Client
@@ -79,7 +78,7 @@ export class ClientPool {
       })
     const raw = RawClient.of(client)
     try {
-      await raw.require(MACHINE_VERSION, 'SQS adapter')
+      await raw.require(featureVersions.sqs, 'SQS adapter')
       // Ask for the log positions of published messages, from which the sequence numbers of FIFO queues are derived.
       await raw.command({ type: 'reportPositions' })
     } catch (error) {

@@ -1,9 +1,10 @@
 /** The warning that finalizing an upgrade stops publishers, because the new machine version has the memory alarm. */
-import { isNearAlarm, MEMORY_ALARM_VERSION } from '../../../wire/model/management/memory.ts'
+import { featureVersions } from '../../../wire/features.ts'
+import { isNearAlarm } from '../../../wire/model/management/memory.ts'
 import type { ClusterView } from '../connect/cluster-view.ts'
 
 export function upgradeWarningOf({ seen: { machine }, members }: ClusterView): string | undefined {
-  if (machine === undefined || machine.version >= MEMORY_ALARM_VERSION) return undefined
+  if (machine === undefined || machine.version >= featureVersions.memoryAlarm) return undefined
   const full = members.filter(({ status }) => isNearAlarm(status?.memory))
   if (full.length === 0) return undefined
   const heaps = full.map(({ id, status }) => {

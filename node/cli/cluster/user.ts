@@ -5,6 +5,7 @@ import process from 'node:process'
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import {
   type PatternRight,
@@ -12,7 +13,6 @@ import {
   patternPermissions,
   permissionProblem,
   plainPermissions,
-  SOURCES_VERSION,
   sharedSourceOf,
 } from '../../../wire/model/permissions.ts'
 import { isSizeQuota, QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
@@ -301,7 +301,7 @@ async function changePermissions(
 }
 
 async function checksSources({ admin }: Client): Promise<boolean> {
-  return (await admin.cluster()).machine.version >= SOURCES_VERSION
+  return (await admin.cluster()).machine.version >= featureVersions.deniedSources
 }
 
 async function explainPermission(

@@ -5,9 +5,6 @@
 import { encodeName } from '../name-escape.ts'
 import { streamNameProblem } from '../names.ts'
 
-/** The machine version from which a group can have the type `consumer`. */
-export const CONSUMER_PROTOCOL_VERSION = 6
-
 /** The server-side assignors. The first is the default. Never reorder them: checkpoints store indexes. */
 export const ASSIGNORS = ['uniform', 'range'] as const
 export type Assignor = (typeof ASSIGNORS)[number]

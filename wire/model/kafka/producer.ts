@@ -1,11 +1,5 @@
 /** The state of Kafka producers and their transactions, as the Kafka adapter reads it from the state machine. */
 
-/**
- * From this machine version on, each transaction may have an epoch of its own (KIP-890), and a batch may have the
- * fields `addsPartition` and `order`.
- */
-export const TRANSACTION_EPOCHS_VERSION = 6
-
 /** A transactional id, with its open or its last transaction. */
 export interface TransactionInfo {
   readonly name: string
@@ -33,6 +27,3 @@ export interface PartitionProducer {
   readonly lastWallMs: number
   readonly openOffset: number | undefined
 }
-
-/** The machine version that raised two Kafka limits, to `batchRecordsMax` and `subscriptionRegexSizeMax`. */
-export const HIGHER_KAFKA_LIMITS_VERSION = 7

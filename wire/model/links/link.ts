@@ -5,8 +5,6 @@
 import type { LogPoint } from './term-history.ts'
 
 export const LINKS_STORE = 'meshmq.links'
-/** The machine version that links need. It added the message attribute `partition` and the history of Raft terms. */
-export const LINKS_VERSION = 6
 export const LINKS_MAX = 1_000
 /** How often the process that runs a link (its runner) rewrites the link's record while there is nothing to copy. */
 export const LINK_HEARTBEAT_MS = 10_000

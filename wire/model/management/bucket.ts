@@ -1,7 +1,5 @@
 /** The bucket to which streams offload their segments: its address, its limits, and the reports about it. */
 
-export const BUCKET_VERSION = 6
-
 const DAY_MS = 86_400_000
 /** How long an object stays in the bucket after its segment was removed. */
 export const DELETE_AFTER_MS = { min: 1_000, initial: 3 * DAY_MS, max: 3_650 * DAY_MS } as const

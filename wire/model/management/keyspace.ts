@@ -1,8 +1,5 @@
 /** The statistics and settings of the Redis keyspace, for operators. Error texts are part of the replicated state. */
 
-/** The machine version that introduced resident Redis keys, whose values the state machine keeps in memory. */
-export const KEYSPACE_VERSION = 7
-
 /**
  * By default, the result streams of the job framework RQ are kept in memory. RQ creates a stream for each job, so
  * ordinary streams would exhaust the cluster's limit on partitions.

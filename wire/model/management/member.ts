@@ -1,8 +1,5 @@
 /** Facts that each member of the cluster knows only about itself, and the queries with which other members get them. */
 
-/** The machine version from which every member answers other members' queries about itself. */
-export const MEMBER_QUERIES_VERSION = 6
-
 /** A member's resource usage, as `admin.nodes` lists it. One that does not answer has only `node` and `problem`. */
 export interface NodeResources {
   /** The member's id. */

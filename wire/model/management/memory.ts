@@ -37,8 +37,6 @@ export interface MemoryShare {
   readonly largestBytes: number
 }
 
-/** The machine version from which a cluster has the memory alarm. */
-export const MEMORY_ALARM_VERSION = 7
 /** A heap that has raised the alarm keeps it raised down to this fraction of `alarmBytes`. */
 const NEAR_ALARM = 0.875
 

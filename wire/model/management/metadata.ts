@@ -3,7 +3,6 @@
  * RabbitMQ's management API interpret it.
  */
 
-export const METADATA_VERSION = 6
 const VIRTUAL_HOST_METADATA_CHARS_MAX = 1024
 /** The size limit of the metadata of all users together, in characters of JSON. */
 export const USER_METADATA_CHARS_MAX = 1_000_000

@@ -7,8 +7,6 @@
 import { limits } from '../../limits.ts'
 import { routingKeyProblem } from '../names.ts'
 
-export const POLICIES_VERSION = 6
-
 export const policyTargets = ['all', 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges'] as const
 
 /** What a policy applies to. `queues` includes streams. Queues of other protocols than AMQP are classic queues. */

@@ -9,11 +9,11 @@ import {
   type Settlement,
 } from '../../../../client/raw/index.ts'
 import type { MeshError } from '../../../../wire/errors.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../../wire/model/stream.ts'
-import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
@@ -113,7 +113,9 @@ export class Consumers {
     const { noAck } = method
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
     const most =
-      this.#services.publicFacts.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
+      this.#services.publicFacts.version < featureVersions.virtualHosts
+        ? limits.prefetchMax
+        : limits.consumerPrefetchMax
     const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
     const name = this.#context.host.fullName(source)
     const settings = this.#view.queueInfo(name) ?? (await this.#awaitSettings(source))

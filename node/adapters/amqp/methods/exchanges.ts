@@ -1,8 +1,9 @@
 /** The AMQP methods that declare, bind and delete exchanges. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
-import { type Namespace, VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
@@ -84,7 +85,7 @@ export class Exchanges {
 
   async #make(exchange: string, method: Methods['exchange.declare']): Promise<void> {
     const settings = readExchange(this.#host, exchange, method)
-    if (method.type.startsWith('x-') && this.#publicFacts.version < VIRTUAL_HOSTS_VERSION) {
+    if (method.type.startsWith('x-') && this.#publicFacts.version < featureVersions.virtualHosts) {
       throw new AmqpError(406, `the exchange type '${method.type}' needs a cluster whose nodes all run 0.3.0 or later`)
     }
     const command = { type: 'declareExchange', exchange: this.#host.fullName(exchange), ...settings } as const

@@ -5,11 +5,11 @@
 
 import type { ForwardedDelivery, Packed, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
-import { STREAMS_VERSION } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
@@ -249,7 +249,7 @@ export class Publisher {
    */
   #mayBeStream(name: string): boolean {
     if (this.#publicFacts.kindOf(name) === 'queue') return false
-    return this.#publicFacts.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
+    return this.#publicFacts.version >= featureVersions.streams && streamNameProblem(name) === undefined
   }
 
   #isStream(queue: string): boolean {

@@ -1,9 +1,10 @@
 /** The AMQP methods that declare, bind, purge and delete queues. A queue of the type `stream` is a stream. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { amqpDefaultsOf, Protocol, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { featureVersions } from '../../../../wire/features.ts'
+import { amqpDefaultsOf, Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { messageCount, RETENTION_LIMITS, STREAMS_VERSION, type StreamCounts } from '../../../../wire/model/stream.ts'
+import { messageCount, RETENTION_LIMITS, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
@@ -166,7 +167,7 @@ export class Queues {
       await this.#join(command.queue, settings)
       await this.#compare(queue, settings)
       const isGone =
-        this.#publicFacts.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, this.#view, command.queue))
+        this.#publicFacts.version >= featureVersions.streams && !(await keepQueue(this.#raw, this.#view, command.queue))
       if (isGone) await this.#raw.command(command)
     })
   }
@@ -184,14 +185,14 @@ export class Queues {
    * Applies the arguments of a `queue.declare` to an existing queue, if a client of another protocol has created it.
    */
   async #join(name: string, wanted: QueueSettings): Promise<void> {
-    const current = this.#publicFacts.version >= SHARING_VERSION ? this.#declared(name) : undefined
+    const current = this.#publicFacts.version >= featureVersions.sharedNames ? this.#declared(name) : undefined
     if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
     await joinQueue(this.#raw, this.#view, Protocol.amqp, name, chosenSettings(current, wanted))
   }
 
   async #makeStream(queue: string, given: string, settings: QueueSettings): Promise<void> {
     if (given === '') throw new AmqpError(406, 'cannot declare a server-named queue of type stream')
-    if (this.#publicFacts.version < STREAMS_VERSION) {
+    if (this.#publicFacts.version < featureVersions.streams) {
       throw new AmqpError(406, "the queue type 'stream' needs a cluster whose nodes all run 0.3.0 or later")
     }
     const amqp = settings.amqp!

@@ -2,8 +2,9 @@
  * Registers a consumer of a stream with the cluster. The cluster then rejects changes after which the consumer could
  * not resume, such as adding partitions.
  */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 
 /** Each connection numbers the stream consumers that it registers. This map has the last number of each connection. */
@@ -28,7 +29,7 @@ export function streamRegistration(
   let state: 'none' | 'sent' | 'added' = 'none'
   return {
     async add() {
-      if (state === 'added' || publicFacts.version < SHARING_VERSION) return
+      if (state === 'added' || publicFacts.version < featureVersions.sharedNames) return
       state = 'sent'
       await raw.command({ type: 'addStreamReader', stream, reader, name })
       if (state === 'sent') state = 'added'

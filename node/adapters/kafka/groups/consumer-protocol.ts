@@ -2,8 +2,10 @@
  * ConsumerGroupHeartbeat (KIP-848, ADR 51). A heartbeat is answered from the replica, and needs a log entry only if it
  * changes the group.
  */
+
 import { randomUUID } from 'node:crypto'
 import { MeshError } from '../../../../wire/errors.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import {
   HEARTBEAT_REPORT_MS,
@@ -13,7 +15,6 @@ import {
 } from '../../../../wire/model/consumer-group.ts'
 import {
   ASSIGNORS,
-  CONSUMER_PROTOCOL_VERSION,
   freePartitions,
   isReconciled,
   isSameList,
@@ -96,7 +97,7 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   checkRequest(request, context)
   const { memberEpoch: epoch } = request
   const identity = { group: name, member: request.memberId || randomUUID(), instance: request.instanceId ?? undefined }
-  if (epoch === JOIN) await context.raw.require(CONSUMER_PROTOCOL_VERSION, 'group.protocol=consumer')
+  if (epoch === JOIN) await context.raw.require(featureVersions.kafkaConsumerProtocol, 'group.protocol=consumer')
   // A node that is cut off from the others must not confirm an assignment, so every heartbeat waits for a ReadIndex.
   await currentGroup(context, request.groupId)
   const answers = lastAnswers.get(context.raw) ?? new Map<string, LastAnswer>()

@@ -2,6 +2,7 @@
  * Checks whether the streams that match a member's subscription still equal those recorded in its group. Regular
  * expressions are evaluated here, in time slices, so they cost the state machine nothing.
  */
+import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import {
@@ -11,7 +12,6 @@ import {
   type SubscriptionView,
   subscribedStreams,
 } from '../../../../wire/model/kafka/group-assignment.ts'
-import { HIGHER_KAFKA_LIMITS_VERSION } from '../../../../wire/model/kafka/producer.ts'
 import { Regex } from '../../../../wire/model/policies/regex.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
@@ -57,7 +57,7 @@ export async function resolveSubscription(
   cost = { topics: 0 },
 ): Promise<ResolvedSubscription> {
   if (regex === '') return { topics, regex, matches: [] }
-  const hasHigherLimit = context.host.publicFacts.version >= HIGHER_KAFKA_LIMITS_VERSION
+  const hasHigherLimit = context.host.publicFacts.version >= featureVersions.higherKafkaLimits
   const compiled = wholeNameRegex(regex, hasHigherLimit ? limits.subscriptionRegexSizeMax : limits.policyPatternSizeMax)
   cost.topics += compiled.size / REGEX_PARTS_PER_TOPIC
   const matches = await runInTimeSlices(systemClock, matchingStreams(context, compiled, cost))

@@ -3,10 +3,10 @@
  * it is (a stored batch, ADR 43), and otherwise one message for each record. Every `acks` is as durable as `all`.
  */
 
+import { featureVersions } from '../../../../wire/features.ts'
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { limits } from '../../../../wire/limits.ts'
-import { HIGHER_KAFKA_LIMITS_VERSION, TRANSACTION_EPOCHS_VERSION } from '../../../../wire/model/kafka/producer.ts'
 import { keyWriteOf, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn } from '../../../base/time-slice.ts'
@@ -67,7 +67,8 @@ export const produce: Handler<'Produce'> = async (request, context) => {
   // Catch up if the client uses KIP-890 but the local replica's machine version lacks it. The client may have learned
   // of an upgrade from another node.
   const mayLag =
-    context.version >= ADDS_PARTITION_FROM_VERSION && context.host.publicFacts.version < TRANSACTION_EPOCHS_VERSION
+    context.version >= ADDS_PARTITION_FROM_VERSION &&
+    context.host.publicFacts.version < featureVersions.kafkaTransactionEpochs
   if (mayLag && request.transactionalId !== null) await context.catchUp()
   const isKnown = request.topicData.every(({ name, partitionData }) => {
     const partitions = context.view.streamMetadata(streamNameOf(name) ?? '')?.partitions ?? 0
@@ -81,7 +82,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
     ))
   if (context.raw.isBusy) await context.raw.untilIdle(context.signal)
   const progress: Progress = { isCurrent, bytesLeft: REQUEST_BYTES_MAX, items: 0 }
-  const hasFlags = context.host.publicFacts.version >= TRANSACTION_EPOCHS_VERSION
+  const hasFlags = context.host.publicFacts.version >= featureVersions.kafkaTransactionEpochs
   const addsPartition = hasFlags && request.transactionalId !== null && context.version >= ADDS_PARTITION_FROM_VERSION
   const batchOrder = BatchOrder.of(context)
   const storing = []
@@ -160,7 +161,7 @@ async function send(
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')
   const configs = storedConfigs(stream.config)
   const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')), flags)
-  const hasHigherLimit = context.host.publicFacts.version >= HIGHER_KAFKA_LIMITS_VERSION
+  const hasHigherLimit = context.host.publicFacts.version >= featureVersions.higherKafkaLimits
   const recordsMax = hasHigherLimit ? limits.batchRecordsMax : limits.batchMessagesMax
   if (batch.count > recordsMax)
     throw new KafkaError(Code.messageTooLarge, `the batch has more than ${recordsMax} records`)

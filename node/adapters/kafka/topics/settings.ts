@@ -3,7 +3,7 @@
  * stream's own settings instead, because clients of other protocols may change them. The cleaner reads its configs
  * from the JSON (node/streams/cleaning/schedule.ts). Configs that have no effect in meshmq are stored and returned.
  */
-import { BUCKET_VERSION } from '../../../../wire/model/management/bucket.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { CLEANING_DELAY_MS, type RetentionLimits, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
@@ -119,10 +119,10 @@ export function consistent(configs: Configs): Configs {
 
 /** Throws KafkaError if the cluster's machine version would ignore one of the configs. */
 export function checkSupported(configs: Configs, machineVersion: number): void {
-  if (machineVersion >= BUCKET_VERSION || !streamSettingsOf(configs).offload) return
+  if (machineVersion >= featureVersions.bucket || !streamSettingsOf(configs).offload) return
   throw new KafkaError(
     Code.invalidConfig,
-    `the topic config 'remote.storage.enable' needs machine version ${BUCKET_VERSION}`,
+    `the topic config 'remote.storage.enable' needs machine version ${featureVersions.bucket}`,
   )
 }
 

@@ -6,8 +6,8 @@
  */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
-import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { ErrorReply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
@@ -161,7 +161,8 @@ export class Executor {
   /** Undefined if Redis cannot use the stream, or if the machine version is too old to register its readers. */
   #streamId(raw: RawClient, name: string): number | undefined {
     const { publicFacts, viewOf } = this.#connection.services.host
-    const stream = publicFacts.version < SHARING_VERSION ? undefined : viewOf(raw.session).streamMetadata(name)
+    const stream =
+      publicFacts.version < featureVersions.sharedNames ? undefined : viewOf(raw.session).streamMetadata(name)
     return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
   }
 

@@ -8,8 +8,8 @@
  * commands write (predictions.ts).
  */
 
+import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
-import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import {
   type Condition,
   deletesKey,
@@ -375,7 +375,7 @@ export class Planner implements Plan {
     const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
     if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
     const { operations, messages } = this.#step
-    const mayFollowPush = this.connection.services.host.publicFacts.version >= SHARING_VERSION
+    const mayFollowPush = this.connection.services.host.publicFacts.version >= featureVersions.sharedNames
     const gone = new Set(operations.flatMap((each) => (each.type === 'remove' ? (each.pushed ?? []) : [])))
     const changes: ListChanges = { removed: [], pushed: { left: [], right: [] } }
     let end = 0

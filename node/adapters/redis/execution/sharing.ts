@@ -1,9 +1,10 @@
 /**
  * Decides which requests of a connection may join a shared pipeline (shared-pipelines.ts), and sends such pipelines.
  */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
-import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import { validNameOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
@@ -97,7 +98,7 @@ export class Sharing {
   #mayShare(requests: readonly Request[]): boolean {
     const { connections, host } = this.#connection.services
     // Shared pipelines need the per-key wait queues of machine version 6, or conflicting writers could starve.
-    if (connections.size === 1 || host.publicFacts.version < SHARING_VERSION) return false
+    if (connections.size === 1 || host.publicFacts.version < featureVersions.sharedNames) return false
     return requests.length <= REQUESTS_MAX && bytesOf(requests) <= BYTES_MAX
   }
 

@@ -1,8 +1,9 @@
 /** Operations that create, change, list and delete queues. */
 
 import { MeshError } from '../../../../wire/errors.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
-import { Protocol, type ProtocolDefaults, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { Protocol, type ProtocolDefaults } from '../../../../wire/model/protocol-defaults.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
@@ -84,7 +85,7 @@ async function create(
  * already.
  */
 async function join(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
-  const current = call.host.publicFacts.version >= SHARING_VERSION ? call.view.queueInfo(name) : undefined
+  const current = call.host.publicFacts.version >= featureVersions.sharedNames ? call.view.queueInfo(name) : undefined
   if (current === undefined) return
   if (storedValue(current, 'CreatedTimestamp') !== undefined) {
     // A queue that SQS created has no `ttlMs` only if a client of another protocol has removed the default retention.

@@ -3,13 +3,14 @@
  * routing keys of the matching subscriptions. Queues that get the message in the same form (raw or in an envelope) and
  * after the same delay share one stored copy. All copies are stored in one transaction.
  */
+
 import { hash } from 'node:crypto'
 import type { Packed } from '../../../../client/raw/index.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../../wire/model/destination.ts'
 import { checkDestination } from '../../../../wire/model/name-checks.ts'
-import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
@@ -188,7 +189,7 @@ function messagesOf(
     const context = { ...origin, ...(isFifo(exchange) && { copy }), ...(redrives.length > 0 && { redrives }) }
     // Nodes of release 0.3.0 ignore `isShared`. So it is not set until all nodes are upgraded, or the `MessageId` would
     // depend on the node that receives the message.
-    const isShared = keys.length > 1 && call.host.publicFacts.version >= SHARING_VERSION
+    const isShared = keys.length > 1 && call.host.publicFacts.version >= featureVersions.sharedNames
     const bytes = isRaw
       ? encodeRaw(call, notification, isShared)
       : encodeEnvelope(call, notification, envelope, context, isShared)

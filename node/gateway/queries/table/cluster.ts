@@ -1,7 +1,7 @@
 /** The queries with which operators inspect, back up and configure the cluster. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { BUCKET_VERSION } from '../../../../wire/model/management/bucket.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import type { ClusterStatus } from '../../../../wire/model/management/cluster-status.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { count, flag, readTask, sortedPaging, strict } from '../../query-fields.ts'
@@ -102,8 +102,8 @@ export const clusterQueries = {
     },
     answer({ name, task }, { machine, node }) {
       // Bucket tasks need an upgraded cluster, since a member with an older release would not understand them.
-      if (machine.version < BUCKET_VERSION)
-        throw new MeshError('Unsupported', `a bucket needs machine version ${BUCKET_VERSION}`)
+      if (machine.version < featureVersions.bucket)
+        throw new MeshError('Unsupported', `a bucket needs machine version ${featureVersions.bucket}`)
       return node.bucket.runTask(name, task)
     },
   },
