@@ -84,7 +84,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   #open(socket: Socket): void {
-    const { config, isDiskFull, largeBodies, logIn, memoryLevel, requests } = this.#host
+    const { config, isDiskFull, largeBodies, logIn, memoryLevel, requestBudget } = this.#host
     const connection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
@@ -92,7 +92,7 @@ class AmqpHandler implements ProtocolHandler {
       openChannel: this.#openChannel,
       bodyBytesMax: limits.messageBytesMax,
       largeBodies,
-      requests,
+      requestBudget,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,
       memoryLevel,

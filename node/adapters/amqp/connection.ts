@@ -57,7 +57,7 @@ export interface ConnectionOptions {
   readonly openChannel: OpenChannel
   readonly bodyBytesMax: number
   readonly largeBodies: MemoryBudget
-  readonly requests: RequestBudget
+  readonly requestBudget: RequestBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
   readonly isDiskFull: () => boolean
@@ -99,7 +99,7 @@ export class AmqpConnection {
     this.#options = options
     const { clock } = options
     this.#largeBodies = new LargeBodies(options.largeBodies)
-    this.#share = new BudgetShare(options.requests)
+    this.#share = new BudgetShare(options.requestBudget)
     let closed = () => {}
     const isClosed = new Promise<void>((resolve) => {
       closed = resolve
@@ -238,7 +238,7 @@ export class AmqpConnection {
 
   /** Whether the node's budget of requests allows this frame. A message needs room only with its last frame. */
   #hasRoomFor(type: number, channel: number, { length }: Uint8Array): boolean {
-    if (this.#options.requests.hasRoom) return true
+    if (this.#options.requestBudget.hasRoom) return true
     const bytes = type === FrameType.body ? this.#channels.get(channel)?.sizeCompletedBy(length) : 0
     return bytes === undefined || this.#share.allows(this.#bytesInProgress + bytes)
   }
@@ -253,7 +253,7 @@ export class AmqpConnection {
   }
 
   #awaitRoom(): false {
-    this.#options.requests.onRoom(() => this.#stream.resume('requests'))
+    this.#options.requestBudget.onRoom(() => this.#stream.resume('requests'))
     this.#stream.pause('requests')
     return false
   }

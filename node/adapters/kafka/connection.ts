@@ -93,7 +93,7 @@ export class KafkaConnection {
     this.#services = services
     this.#address = socket.remoteAddress ?? ''
     this.#onError = onError
-    this.#share = new BudgetShare(host.requests)
+    this.#share = new BudgetShare(host.requestBudget)
     this.#login = new ConnectionLogin((login) => {
       if (host.publicFacts.version < featureVersions.streams && host.cluster.isReady) {
         throw new MeshError('Unsupported', "Kafka's clients need a cluster whose nodes all run this release")
@@ -165,7 +165,7 @@ export class KafkaConnection {
     const countedBytes = WAITING_KEYS.includes(key) ? 0 : frame.length
     if (!this.#share.allows(this.#pendingBytes + countedBytes)) {
       this.#socket.pause('requests')
-      this.#services.host.requests.onRoom(() => this.#socket.resume('requests'))
+      this.#services.host.requestBudget.onRoom(() => this.#socket.resume('requests'))
       return false
     }
     this.#addPendingBytes(countedBytes)

@@ -36,7 +36,7 @@ export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler 
     hasSentinel,
     commands,
     connections,
-    requestBudget: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
+    queueMemory: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
     startedMs: Date.now(),
     stopping: stop.signal,
     statistics: new Statistics(),

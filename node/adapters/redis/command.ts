@@ -29,8 +29,8 @@ export interface Services {
   /** All commands, by their names in upper case. */
   readonly commands: ReadonlyMap<string, Command>
   readonly connections: { readonly size: number }
-  /** The memory budget for the parsed requests of all connections. */
-  readonly requestBudget: MemoryBudget
+  /** Bounds the memory of the parsed requests that wait in the queues of all connections. */
+  readonly queueMemory: MemoryBudget
   readonly startedMs: number
   /** Is aborted when the node begins to stop. */
   readonly stopping: AbortSignal

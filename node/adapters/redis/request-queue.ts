@@ -42,7 +42,7 @@ function withDeferred({ command, args: name, bytes }: Request, deferred: Deferre
 export class RequestQueue {
   readonly share: BudgetShare
   readonly #requests = new Deque<QueuedRequest>()
-  readonly #node: Pick<Services, 'connections' | 'requestBudget'>
+  readonly #node: Pick<Services, 'connections' | 'queueMemory'>
   #bytes = 0
   /**
    * The size of blank input lines. They need no reply and are not queued, but count toward the queue's size until the
@@ -50,9 +50,9 @@ export class RequestQueue {
    */
   #blankBytes = 0
 
-  constructor(node: Pick<Services, 'connections' | 'requestBudget' | 'host'>) {
+  constructor(node: Pick<Services, 'connections' | 'queueMemory' | 'host'>) {
     this.#node = node
-    this.share = new BudgetShare(node.host.requests)
+    this.share = new BudgetShare(node.host.requestBudget)
   }
 
   get isEmpty(): boolean {
@@ -60,9 +60,9 @@ export class RequestQueue {
   }
 
   get isFull(): boolean {
-    const { connections, requestBudget } = this.#node
+    const { connections, queueMemory } = this.#node
     if (this.#bytes + this.#blankBytes > BYTES_MAX) return true
-    return !requestBudget.fits(0) && this.#bytes > requestBudget.bytesMax / connections.size
+    return !queueMemory.fits(0) && this.#bytes > queueMemory.bytesMax / connections.size
   }
 
   get first(): Request | undefined {
@@ -123,6 +123,6 @@ export class RequestQueue {
 
   #add(bytes: number): void {
     this.#bytes += bytes
-    this.#node.requestBudget.add(bytes)
+    this.#node.queueMemory.add(bytes)
   }
 }

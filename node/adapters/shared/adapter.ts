@@ -118,7 +118,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** Bounds the memory of large message bodies that are being received. All adapters of the node share it. */
   readonly largeBodies: MemoryBudget
   /** Bounds the memory of requests that have arrived and are being processed. All adapters of the node share it. */
-  readonly requests: RequestBudget
+  readonly requestBudget: RequestBudget
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
   readonly memoryLevel: () => MemoryLevel

@@ -35,7 +35,8 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
 type Logins = 'logIn' | 'connectAs' | 'scramVerifiers' | 'accessKey' | 'rejectLogin'
 
-export interface NodeContext extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | 'requests' | Logins> {
+export interface NodeContext
+  extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | 'requestBudget' | Logins> {
   readonly certificates: Certificates | undefined
   readonly access: Access
   /** Connects an in-process SDK client on behalf of a remote client. */
@@ -63,7 +64,7 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
   const { config, access } = shared
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
   const heapBytes = config.heapBudgetBytes || Number.POSITIVE_INFINITY
-  const requests = new RequestBudget(
+  const requestBudget = new RequestBudget(
     Math.min(REQUESTS_SHARE * config.gatewayPendingBytesMax, REQUESTS_HEAP_SHARE * heapBytes),
   )
   const origins = new OriginGuard(config)
@@ -77,7 +78,7 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
     accessKey: access.accessKey.bind(access),
     rejectLogin: access.rejectAccessKey.bind(access),
   }
-  return { ...shared, origins, largeBodies, requests, ...logins }
+  return { ...shared, origins, largeBodies, requestBudget, ...logins }
 }
 
 function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {

@@ -56,7 +56,7 @@ export class PendingRequest {
   constructor(context: RequestContext, request: IncomingMessage, outgoing: ServerResponse, signal: AbortSignal) {
     this.#signal = signal
     this.#context = context
-    this.#share = new BudgetShare(context.host.requests)
+    this.#share = new BudgetShare(context.host.requestBudget)
     this.#request = request
     this.#outgoing = outgoing
     this.#target = request.headers['x-amz-target'] as string | undefined

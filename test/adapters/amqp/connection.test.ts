@@ -96,7 +96,7 @@ beforeAll(async () => {
             openVirtualHost({ publicFacts: publicFactsOf(new Machine()), access: new Access([]) }, name, user),
           bodyBytesMax: 16 * MIB,
           largeBodies,
-          requests: new RequestBudget(32 * MIB),
+          requestBudget: new RequestBudget(32 * MIB),
           handshakeTimeoutMs,
           connect: (_, name) => node.connect({ name, token: '', reconnect: false, logger: false }),
           openChannel: (host) => {

@@ -7,8 +7,8 @@ import { RequestBudget } from '../../../node/adapters/shared/request-budget.ts'
 it("All connections together parse about twice the node's budget, and none is starved", () => {
   const node = {
     connections: { size: 100 },
-    host: { requests: new RequestBudget(1) } as AdapterHost,
-    requestBudget: new MemoryBudget(1_000_000),
+    host: { requestBudget: new RequestBudget(1) } as AdapterHost,
+    queueMemory: new MemoryBudget(1_000_000),
   }
   // With its overhead, this request counts as 1,000 bytes.
   const request = { command: undefined, args: [Buffer.from('PING')], bytes: 808 }

@@ -37,7 +37,7 @@ export function createHandler(host: AdapterHost<RedisSentinelOptions>): Protocol
   }
 
   function publishChanges(): void {
-    const { master } = topology
+    const master = topology.refreshMaster()
     const old = announced ?? master
     if (old === undefined) return
     // The first master is announced too, since clients may have subscribed before this node knew one.

@@ -63,7 +63,7 @@ function knownName(services: SentinelServices, name: Buffer): string {
 async function findMaster({ host, topology, warn }: SentinelServices): Promise<Instance | undefined> {
   const master = await topology.findMaster()
   const { leader } = host.cluster
-  if (topology.master === undefined && host.cluster.isReady) {
+  if (topology.refreshMaster() === undefined && host.cluster.isReady) {
     warn('the sentinel names no master: the leader has advertised no Redis port, and needs redisSentinel', { leader })
   }
   return master
@@ -146,7 +146,8 @@ const sentinel = subcommands<SentinelClient, Reply | Promise<Reply>>({
 })
 
 function info({ services: { names, topology } }: SentinelClient): Reply {
-  const { lastMaster, master, others } = topology
+  const master = topology.refreshMaster()
+  const { lastMaster, others } = topology
   const address = `${lastMaster?.host ?? ''}:${lastMaster?.port ?? 0}`
   const state = `status=${master === undefined ? 'sdown' : 'ok'},address=${address},slaves=0,sentinels=${others.length + 1}`
   const lines = ['# Server', `redis_version:${REDIS_VERSION}`, 'redis_mode:sentinel', '', '# Sentinel']

@@ -23,7 +23,6 @@ export class Topology {
   /** When this node began the last check of its leadership that a majority has confirmed. */
   #confirmedMs = Number.NEGATIVE_INFINITY
   #isConfirming = false
-  /** The last master that this node knew. */
   #last: Instance | undefined
   /** When this node first found that it has no master. */
   #missingSinceMs: number | undefined
@@ -33,8 +32,8 @@ export class Topology {
     this.#stopping = stopping
   }
 
-  /** The leader's Redis port, as far as this node knows. */
-  get master(): Instance | undefined {
+  /** Returns the leader's Redis port, as far as this node knows. Records it, or since when there has been none. */
+  refreshMaster(): Instance | undefined {
     const { leader } = this.#host.cluster
     const master = this.#instances(DATA_PROTOCOL).find(({ node, isRunning }) => isRunning && node === leader)
     this.#last = master ?? this.#last
@@ -42,8 +41,9 @@ export class Topology {
     return master
   }
 
+  /** The last master that `refreshMaster` found. */
   get lastMaster(): Instance | undefined {
-    return this.master ?? this.#last
+    return this.#last
   }
 
   /** The sentinels of the other members, including those that are down. Nodes with the same address count once. */
@@ -61,8 +61,8 @@ export class Topology {
     const recentMs = systemClock.now() - this.#host.config.heartbeatMs
     // Count polls instead of time, so that a stall of this process does not use up the wait.
     for (let polls = HOLD_MS / HOLD_POLL_MS; polls >= 0 && !this.#stopping.aborted; polls--) {
-      const { master } = this
-      if (master !== undefined && (master.node !== this.#host.config.id || this.#isConfirmedSince(recentMs)))
+      const master = this.refreshMaster()
+      if (master !== undefined && (master.node !== this.#host.config.id || this.#checkLeadership(recentMs)))
         return master
       if (systemClock.now() - (this.#missingSinceMs ?? Infinity) > this.#host.config.leaderlessCloseMs) break
       await nextPoll()
@@ -74,7 +74,7 @@ export class Topology {
    * Whether a majority has confirmed this node as the leader since then. If not, asks for a confirmation. A leader that was
    * paused or cut off does not know yet that it has been replaced.
    */
-  #isConfirmedSince(sinceMs: number): boolean {
+  #checkLeadership(sinceMs: number): boolean {
     if (this.#confirmedMs >= sinceMs) return true
     if (!this.#isConfirming) {
       this.#isConfirming = true
