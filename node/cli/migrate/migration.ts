@@ -1,19 +1,17 @@
 /**
- * Runs `meshmq migrate`: the check, the copy and the verification, and prints their results. The command is an ordinary
- * Redis client of both sides, so it works in either direction, and on hosted services that allow no replication.
+ * Runs `meshmq migrate`: the check, the copy and the verification. The command is an ordinary Redis client of both
+ * sides, so it works in either direction, and on hosted services that allow no replication.
  */
 import { MeshError } from '../../../wire/errors.ts'
-import { printJson, printLine, printNote, printTable } from '../io/output.ts'
-import { Progress } from '../io/progress.ts'
-import { approximateSize } from '../io/size.ts'
-import { type Check, check, databaseProblem, shownAmount, withheldWarnings } from './check.ts'
+import { check, databaseProblem, withheldWarnings } from './check.ts'
 import { retrying } from './connection.ts'
 import { clear, copy } from './copy.ts'
 import { endpointOf, type TlsFiles } from './endpoint.ts'
-import { deleteMarker, newMarker, readMarker } from './marker.ts'
+import { deleteMarker, type Marker, newMarker, readMarker } from './marker.ts'
+import { Report, withProgress, writesText } from './report.ts'
 import { type Migration, type Pair, Server } from './server.ts'
 import { survey } from './survey.ts'
-import { type Verification, verify, writesSince } from './verify.ts'
+import { verify, writesSince } from './verify.ts'
 
 export interface MigrationOptions extends TlsFiles {
   readonly dryRun?: boolean
@@ -23,31 +21,32 @@ export interface MigrationOptions extends TlsFiles {
   readonly json?: boolean
 }
 
-/** The output of `--json`. It has the steps that were finished. */
-interface Report {
-  check?: Check
-  copy?: { readonly keys: number; readonly resumed: boolean }
-  verification?: Verification & { readonly sourceWrites?: Record<string, number> }
+/** What the three phases share. */
+interface Run {
+  readonly migration: Migration
+  readonly options: MigrationOptions
+  readonly report: Report
+  readonly marker: Marker
+  /** Whether the marker is that of an earlier, unfinished run. */
+  readonly isResumed: boolean
 }
-
-const BAR_WIDTH = 30
 
 export async function migrate(from: string, to: string, options: MigrationOptions): Promise<void> {
   const source = new Server(endpointOf('FROM', from, options))
   const destination = new Server(endpointOf('TO', to, options))
   if (source.endpoint.database === undefined && destination.endpoint.database !== undefined)
     throw new MeshError('Validation', 'TO names a database, so FROM must name one too')
-  const report: Report = {}
+  const report = new Report(options.json === true)
   try {
     await source.open()
     await destination.open()
     if (source.dataId === destination.dataId)
       throw new MeshError('Validation', 'FROM and TO are the same server or cluster, or one is a replica of the other')
-    await run({ source, destination, pairs: pairsOf(source, destination), match: options.match }, options, report)
+    await runPhases({ source, destination, pairs: pairsOf(source, destination), match: options.match }, options, report)
   } finally {
     source.close()
     destination.close()
-    if (options.json && Object.keys(report).length > 0) await printJson(report)
+    await report.end()
   }
 }
 
@@ -59,101 +58,72 @@ function pairsOf(source: Server, destination: Server): Pair[] {
     .map((each) => ({ from: source.database(each), to: destination.database(destination.endpoint.database ?? each) }))
 }
 
-async function run(migration: Migration, options: MigrationOptions, report: Report): Promise<void> {
-  const { source, destination, pairs } = migration
-  const say = (line: string) => (options.json ? undefined : printLine(line))
+async function runPhases(migration: Migration, options: MigrationOptions, report: Report): Promise<void> {
   const unfit = databaseProblem(migration)
   if (unfit !== undefined) throw new MeshError('Precondition', unfit)
   const earlier = options.replace ? undefined : await readMarker(migration)
-  const marker = earlier ?? newMarker(migration)
-  await say(
-    `from ${source.product} at ${source.endpoint.address} to ${destination.product} at ${destination.endpoint.address}`,
-  )
-  if (!options.verify) {
-    const surveyOf = (side: keyof Pair) =>
-      withProgress('checking', undefined, (onProgress) =>
-        survey(
-          pairs.map((pair) => pair[side]),
-          migration,
-          onProgress,
-        ),
-      )
-    const mode = options.replace ? 'replace' : earlier ? 'resume' : 'new'
-    report.check = await check(migration, await surveyOf('from'), await surveyOf('to'), mode, options.dryRun === true)
-    const { keys, problems } = report.check
-    if (!options.json) await printCheck(report.check)
-    if (problems.length > 0) throw new MeshError('Precondition', `nothing was copied: ${problems.join('; ')}`)
-    if (options.dryRun) return say(earlier ? 'the interrupted copy can resume' : 'the keys can be copied')
-    if (options.replace) await clear(migration)
-    if (earlier) await say('resuming an interrupted migration')
-    const copied = await withProgress('copying', keys, (onProgress) =>
-      copy(migration, marker, earlier === undefined, onProgress),
-    )
-    report.copy = { keys: copied, resumed: earlier !== undefined }
-    await say(`copied ${copied} keys`)
-    for (const server of [source, destination]) await retrying(() => server.refresh())
+  const run = { migration, options, report, marker: earlier ?? newMarker(migration), isResumed: earlier !== undefined }
+  await report.begin(migration)
+  if (options.verify) return verifyPhase(run)
+  await checkPhase(run)
+  if (options.dryRun) return report.dryRunPassed(run.isResumed)
+  await copyPhase(run)
+  await verifyPhase(run)
+}
+
+async function checkPhase({ migration, options, report, isResumed }: Run): Promise<void> {
+  const surveyOf = (side: keyof Pair) => {
+    const databases = migration.pairs.map((pair) => pair[side])
+    return withProgress('checking', undefined, (onProgress) => survey(databases, migration, onProgress))
   }
+  const mode = options.replace ? 'replace' : isResumed ? 'resume' : 'new'
+  const result = await check(migration, await surveyOf('from'), await surveyOf('to'), mode, options.dryRun === true)
+  await report.checked(result)
+  if (result.problems.length > 0)
+    throw new MeshError('Precondition', `nothing was copied: ${result.problems.join('; ')}`)
+}
+
+async function copyPhase({ migration, options, report, marker, isResumed }: Run): Promise<void> {
+  if (options.replace) await clear(migration)
+  if (isResumed) await report.resuming()
+  const keys = await withProgress('copying', report.selectedKeys, (onProgress) =>
+    copy(migration, marker, !isResumed, onProgress),
+  )
+  await report.copied(keys, isResumed)
+  for (const server of [migration.source, migration.destination]) await retrying(() => server.refresh())
+}
+
+async function verifyPhase({ migration, options, report, marker, isResumed }: Run): Promise<void> {
+  const { source, destination } = migration
   const current = { ...migration, pairs: pairsOf(source, destination) }
   const advice = options.verify ? '' : ': stop the programs that use the keys, and run the command again with --replace'
   // A consumer may have taken messages since the check, and `--verify` has no check.
-  const warnings = withheldWarnings(migration).filter((each) => !report.check?.warnings.includes(each))
-  for (const warning of warnings) printNote(`warning: ${warning}`)
+  report.warnUnlessChecked(withheldWarnings(migration))
   const callsBefore = source.calls
-  const verification = await withProgress('verifying', report.check?.keys, (onProgress) =>
+  const verification = await withProgress('verifying', report.selectedKeys, (onProgress) =>
     verify(current, marker.startedMs, onProgress),
   )
-  report.verification = verification
-  if (verification.differences === 0) {
-    if (verification.keys === 0)
-      throw new MeshError('Precondition', 'neither side has selected keys: check the URLs, their databases and --match')
-    // The comparison cannot notice a write to a key that it has passed.
-    const lateWrites = writesText(await writesSince(source, callsBefore))
+  await report.compared(verification)
+  if (verification.differences > 0) {
+    const writes = await writesSince(source, marker.calls)
+    report.addSourceWrites(writes)
+    const text = writesText(writes)
+    const cause = text === '' ? '' : `, and the source has served writes meanwhile (${text})`
+    throw new MeshError('Conflict', `${verification.differences} keys differ${cause}${advice}`)
+  }
+  if (verification.keys === 0)
+    throw new MeshError('Precondition', 'neither side has selected keys: check the URLs, their databases and --match')
+  // The comparison cannot notice a write to a key that it has passed.
+  const lateWrites = writesText(await writesSince(source, callsBefore))
+  if (lateWrites !== '') {
     const problem = `the source has served writes during the verification (${lateWrites})`
-    const isAllSelected =
-      migration.match === undefined && source.usedDatabases.every((each) => each === (source.endpoint.database ?? each))
-    if (lateWrites !== '' && isAllSelected) throw new MeshError('Conflict', `${problem}${advice}`)
-    if (lateWrites !== '') await say(`warning: ${problem}: make sure that none was to a selected key`)
-    if (earlier !== undefined || !options.verify) await deleteMarker(migration)
-    return say(`verified ${verification.keys} keys: both sides are equal`)
+    if (selectsAllKeys(migration)) throw new MeshError('Conflict', `${problem}${advice}`)
+    await report.warn(`${problem}: make sure that none was to a selected key`)
   }
-  for (const { key, difference } of verification.examples) await say(`${key}: ${difference}`)
-  const sourceWrites = await writesSince(source, marker.calls)
-  report.verification = { ...verification, sourceWrites }
-  const writes = writesText(sourceWrites)
-  const cause = writes === '' ? '' : `, and the source has served writes meanwhile (${writes})`
-  throw new MeshError('Conflict', `${verification.differences} keys differ${cause}${advice}`)
+  if (isResumed || !options.verify) await deleteMarker(migration)
+  await report.verified(verification.keys)
 }
 
-function writesText(writes: Readonly<Record<string, number>>): string {
-  return Object.entries(writes)
-    .map(([name, calls]) => `${calls} ${name.toUpperCase()}`)
-    .join(', ')
-}
-
-async function withProgress<Value>(
-  step: string,
-  total: number | undefined,
-  work: (onProgress: (keys: number) => void) => Promise<Value>,
-): Promise<Value> {
-  const progress = new Progress((done, perSecond) => {
-    if (!total) return `${step}: ${done} keys, ${perSecond}/s`
-    const bar = '#'.repeat(Math.floor(BAR_WIDTH * Math.min(1, done / total))).padEnd(BAR_WIDTH, '.')
-    return `${step} [${bar}] ${done} of ${total} keys, ${perSecond}/s`
-  })
-  return work((keys) => progress.update(keys)).finally(() => progress.end())
-}
-
-async function printCheck({ keys, bytes, types, frameworks, callsPerSecond, limits, heapMiB, warnings }: Check) {
-  const byType = Object.entries(types).map(([type, count]) => `${count} ${type}`)
-  await printLine(`selected: ${keys} keys with ${approximateSize(bytes)}${keys > 0 ? ` (${byType.join(', ')})` : ''}`)
-  if (frameworks.length > 0) await printLine(`frameworks: ${frameworks.join(', ')}`)
-  if (callsPerSecond !== undefined) await printLine(`calls: ${callsPerSecond} a second since the source has started`)
-  if (limits.length > 0) {
-    const rows = limits.map((each) => [each.name, shownAmount(each, each.needed), shownAmount(each, each.limit)])
-    await printTable(['NAME', 'NEEDED', 'LIMIT'], rows)
-    await printLine(
-      `each node should have a heap of at least ${heapMiB} MiB (NODE_OPTIONS=--max-old-space-size=${heapMiB})`,
-    )
-  }
-  for (const warning of warnings) await printLine(`warning: ${warning}`)
+function selectsAllKeys({ source, match }: Migration): boolean {
+  return match === undefined && source.usedDatabases.every((each) => each === (source.endpoint.database ?? each))
 }
