@@ -119,7 +119,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: 'The node {{ $labels.instance }} lacks pages in {{ $value }} segments of streams, and no other node has sent them.'
+          summary: 'The node {{ $labels.instance }} has {{ $value }} incomplete stream segments, and no other node has sent the missing pages.'
       - alert: MeshmqStreamPagesLost
         expr: meshmq_stream_segments_with_loss > 0
         labels: { severity: critical }

@@ -479,7 +479,7 @@ function logDamage(logger: Logger, { report, checkpoints, doubt }: NodeStorage):
   if (checkpoints.damaged) logger.error('the checkpoint is damaged')
   if (doubt !== undefined) {
     logger.warn(
-      'this node may have forgotten what it promised: it is excluded from quorums until the cluster clears the doubt',
+      'this node may have lost votes or acknowledged entries: it is excluded from quorums until the cluster clears the doubt',
       {
         ...doubt,
       },

@@ -408,14 +408,14 @@ export class Admin {
   }
 
   /**
-   * Sets the key prefixes of resident Redis lists and streams. A new list or stream with such a prefix is kept in
+   * Sets the key prefixes of in-memory Redis lists and streams. A new list or stream with such a prefix is kept in
    * memory, and other protocols cannot use it as a queue or stream. Null restores the default, `['rq:results:']`.
    * Requires the permission `admin`.
    */
   async setResidentPrefixes(prefixes: readonly string[] | null, options?: CallOptions): Promise<void> {
     const signal = this.#session.signalOf('setResidentPrefixes', options)
     rejectProblem(residentPrefixesProblem(prefixes))
-    const leftMs = await this.#untilInForce(featureVersions.keyspace, 'resident prefixes', signal)
+    const leftMs = await this.#untilInForce(featureVersions.keyspace, 'in-memory prefixes', signal)
     await this.#session.publisher.command({ type: 'setResidentPrefixes', prefixes }, leftMs, undefined, signal)
   }
 

@@ -62,7 +62,7 @@ export async function importDefinitions(
   // command needlessly.
   const setup = [...limitParts(definitions, true), ...setupParts(definitions), ...limitParts(definitions, false)]
   const { residentPrefixes: prefixes } = definitions
-  if (prefixes) setup.push({ about: 'the resident prefixes', command: { type: 'setResidentPrefixes', prefixes } })
+  if (prefixes) setup.push({ about: 'the in-memory prefixes', command: { type: 'setResidentPrefixes', prefixes } })
   const logins = ownLast.map(userPart)
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
   if (isDryRun) return
@@ -169,7 +169,12 @@ async function untilSupported(
     await session.machineVersion.until(featureVersions.clusterLimits, 'limits', settings.publishTimeoutMs, signal)
   }
   if (residentPrefixes)
-    await session.machineVersion.until(featureVersions.keyspace, 'resident prefixes', settings.publishTimeoutMs, signal)
+    await session.machineVersion.until(
+      featureVersions.keyspace,
+      'in-memory prefixes',
+      settings.publishTimeoutMs,
+      signal,
+    )
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
     schedules: schedules.length > 0,

@@ -212,7 +212,7 @@ export async function preventLockout(
   const canLogIn = Boolean(changes?.password) || Object.values(changes?.tokens ?? {}).some(Boolean)
   if (!isOpen || (changes?.rights?.admin === true && canLogIn)) return
   const why = 'the first user of a cluster without tokens must be able to make others'
-  throw new MeshError('Precondition', `${why}: give it the right 'admin', and a password or a token`)
+  throw new MeshError('Precondition', `${why}: give it the permission 'admin', and a password or a token`)
 }
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {

@@ -251,7 +251,8 @@ export class Sequencer {
    * already failed, because the node reports rejections first.
    */
   confirm(upTo: number): void {
-    if (upTo > this.#lastSequence) throw new MeshError('Protocol', 'the node confirmed a sequence that was never sent')
+    if (upTo > this.#lastSequence)
+      throw new MeshError('Protocol', 'the node confirmed a publish that this client has not sent')
     for (const frame of this.#frames) {
       if (frame.first > upTo) break
       if (!frame.isControl) this.#complete(frame, upTo)
@@ -280,7 +281,7 @@ export class Sequencer {
    */
   attached(lastSequence: number, outcomes: readonly OutcomeNotice[]): void {
     if (lastSequence > this.#lastSequence)
-      throw new MeshError('Protocol', 'the node knows sequences that were never sent')
+      throw new MeshError('Protocol', 'the node reports more publishes for this session than this client has sent')
     for (const notice of outcomes) this.outcome(notice)
     // The node's welcome frame lists the outcomes that the cluster still stores. Use that list, because the client's
     // confirmations of these outcomes may have been lost with the previous connection.

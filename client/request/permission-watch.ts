@@ -71,7 +71,7 @@ export class PermissionWatch {
         isAllowedForSome(permissions, permission, pattern)
       )
         continue
-      fail(new MeshError('Forbidden', `the user has lost the right '${permission}' for '${pattern}'`))
+      fail(new MeshError('Forbidden', `the user has lost the permission '${permission}' for '${pattern}'`))
     }
   }
 }

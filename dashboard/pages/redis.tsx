@@ -14,7 +14,7 @@ import { useClient } from '../session.ts'
 const totalsColumns: readonly Column[] = [
   { label: 'Keys', isNumber: true },
   { label: 'Names and values', isNumber: true },
-  { label: 'Memory', isNumber: true, title: 'An estimate of what the resident keys take on each node' },
+  { label: 'Memory', isNumber: true, title: 'An estimate of the memory that keys take on each node' },
 ]
 
 const scriptColumns: readonly Column[] = [
@@ -64,7 +64,7 @@ function Usage() {
           <h2>Scripts that cost most</h2>
           {value.scripts.length === 0 && <Nothing>No scripts.</Nothing>}
           <Table columns={scriptColumns}>{value.scripts.map(scriptRow)}</Table>
-          <h2>Prefixes of resident lists and streams</h2>
+          <h2>Prefixes of in-memory lists and streams</h2>
           <p>{value.residentPrefixes.join(', ') || 'None.'}</p>
         </>
       )}

@@ -16,7 +16,7 @@ export function callerOf(request: IncomingMessage, access: Access): Promise<User
 export function rejectionFor(error: unknown, { ok, reason }: ProbeResult): unknown {
   const isRejection = error instanceof MeshError && (error.code === 'Unauthorized' || error.code === 'Forbidden')
   if (ok || !isRejection) return error
-  const message = `${error.message}, but this node may not know all users and rights yet: ${reason}`
+  const message = `${error.message}, but this node may not know all users and permissions yet: ${reason}`
   return new MeshError('NoQuorum', message, { outcome: 'not-applied' })
 }
 

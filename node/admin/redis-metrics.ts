@@ -7,7 +7,7 @@ import { addCounters, addGauges, type Sample } from './series.ts'
 const GAUGES = [
   ['keys', 'keys', 'Redis keys, without queues and streams'],
   ['bytes', 'value_bytes', 'Size of the names and values of Redis keys'],
-  ['memoryBytes', 'memory_bytes', 'Estimated memory of resident Redis keys'],
+  ['memoryBytes', 'memory_bytes', 'Estimated size of the Redis keys in memory'],
 ] as const
 
 export function addRedisUsage(registry: Registry, { databases, users, scripts }: RedisUsage, seriesMax: number): void {

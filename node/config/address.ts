@@ -1,8 +1,8 @@
 /**
- * Parses `host:port` addresses, and detects loopback addresses. A node that is reachable beyond loopback needs a secret
+ * Parses `host:port` addresses, and detects loopback addresses. A node on a non-loopback address needs a secret
  * and tokens (node/config/config.ts).
  *
- * Names are not resolved: a host name other than `localhost` counts as beyond loopback, whatever it may resolve to.
+ * Names are not resolved: a host name other than `localhost` counts as non-loopback, whatever it may resolve to.
  */
 import { BlockList, isIP } from 'node:net'
 
@@ -45,7 +45,7 @@ const loopback = new BlockList()
 loopback.addAddress('::1', 'ipv6')
 loopback.addSubnet('::ffff:127.0.0.0', 104, 'ipv6')
 
-/** Whether the host is on loopback. The wildcard addresses (`0.0.0.0`, `::`) are not: they listen beyond loopback. */
+/** Whether the host is on loopback. The wildcard addresses (`0.0.0.0`, `::`) are not: they include every interface. */
 export function isLoopbackHost(host: string): boolean {
   const bare = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
   const version = isIP(bare)

@@ -39,7 +39,7 @@ export interface TlsOptions {
 
 /** The option that enables a protocol adapter. Its port uses TLS if the node has the option `tls`. */
 export interface AdapterOptions {
-  /** `host:port` to listen on. Port 0 selects a free port. An address beyond loopback requires `tokens`. */
+  /** `host:port` to listen on. Port 0 selects a free port. A non-loopback address requires `tokens`. */
   readonly listen: string
 }
 
@@ -66,13 +66,13 @@ export interface BaseNodeOptions {
   /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */
   readonly clusterName?: string | undefined
   /**
-   * The shared secret with which members authenticate each other. Required beyond loopback, unless members present
+   * The shared secret with which members authenticate each other. Required on a non-loopback address, unless members present
    * certificates (`tls.ca`). Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known
    * value.
    */
   readonly secret?: string | undefined
   /**
-   * The tokens with which clients authenticate: printable ASCII without spaces. Required beyond loopback. Flag:
+   * The tokens with which clients authenticate: printable ASCII without spaces. Required on a non-loopback address. Flag:
    * `--token`. Default: none, so clients need no token.
    */
   readonly tokens?: readonly string[] | undefined
@@ -251,7 +251,7 @@ export function diskReserveBytesMin(segmentBytes: number, checkpointBytes = 0): 
 }
 
 /**
- * The default peer secret. On loopback any local process can reach the peers anyway. Beyond loopback it is allowed only
+ * The default peer secret. On loopback any local process can reach the peers anyway. Elsewhere it is allowed only
  * if peers present certificates.
  */
 const PUBLIC_SECRET = 'meshmq-loopback'
@@ -384,7 +384,10 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
       throw new MeshError('Validation', `${needs}: must be set, because ${name} needs that port`)
     }
     if (isLoopbackHost(listen.host) || options.tokens.length > 0) continue
-    throw new MeshError('Validation', `tokens: must hold at least one, because ${name}.listen is beyond loopback`)
+    throw new MeshError(
+      'Validation',
+      `tokens: must hold at least one, because ${name}.listen is a non-loopback address`,
+    )
   }
   return {
     ...options,
@@ -491,7 +494,7 @@ function reserveProblem(diskReserveBytes: number, segmentBytes: number): string 
 
 /** A node that other machines can reach needs a secret and tokens. */
 function requireCredentials({ secret, tls, tokens }: z.infer<typeof schema>): void {
-  const why = 'because this node listens, or has members, beyond loopback'
+  const why = 'because this node listens, or has members, on a non-loopback address'
   const haveCertificates = tls?.ca !== undefined && tls.plain === 'refuse'
   if (secret === undefined && !haveCertificates) {
     const other = tls?.ca === undefined ? '' : ', and connections without TLS present no certificates'

@@ -167,7 +167,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       )
     }
     const { missing } = this.#options.segments.pages.counts
-    if (missing > 0) warnings.push(`${missing} segments of streams lack pages, which are not restored from a peer yet`)
+    if (missing > 0) warnings.push(`${missing} stream segments are incomplete, and not yet repaired from a peer`)
     if (this.#options.segments.pages.isOutOfSpace) {
       warnings.push('segments of streams wait for disk space: delete a stream, shorten a retention, or grow the volume')
     }

@@ -155,12 +155,12 @@ export class MembershipOperations {
     const ids = new Set([...voters, ...learners].map((member) => member.id))
     if (!ids.delete(id)) return
     const counts = await Promise.all([...ids].map(incompleteOn))
-    const missing = [...ids].flatMap((each, i) => (counts[i]! > 0 ? [`'${each}' lacks pages in ${counts[i]}`] : []))
+    const missing = [...ids].flatMap((each, i) => (counts[i]! > 0 ? [`${counts[i]} on '${each}'`] : []))
     if (missing.length === 0) return
     throw new MeshError(
       'Precondition',
-      `${missing.join(' and ')} of the segments of streams, and '${id}' may have the only copy: start all members and ` +
-        `try again when the pages are fetched. If '${id}' is gone for good, remove it with --accept-loss`,
+      `stream segments are incomplete (${missing.join(', ')}), and '${id}' may have the only copy: start all members ` +
+        `and try again when the segments are repaired. If '${id}' is permanently lost, remove it with --accept-loss`,
     )
   }
 

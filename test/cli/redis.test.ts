@@ -63,7 +63,7 @@ it('A list with a resident prefix is no queue, and definitions carry the prefixe
   const { queues, residentPrefixes } = await admin.exportDefinitions()
   expect(queues!.map(({ queue }) => queue).filter((name) => name.endsWith(':1'))).toEqual(['jobs:1'])
   await run('redis set-prefixes --reset')
-  expect((await run('redis usage')).stdout).toContain('resident prefixes: rq:results:\n')
+  expect((await run('redis usage')).stdout).toContain('in-memory prefixes: rq:results:\n')
   await admin.importDefinitions({ residentPrefixes: residentPrefixes! })
   expect((await admin.redisUsage()).residentPrefixes).toEqual(['results:'])
 })

@@ -104,7 +104,7 @@ it('meshmq user deny excepts a queue from a wider pattern, and warns when it cha
     '--observe',
   )
   expect(denied.code).toBe(0)
-  expect(denied.stderr).toMatch(/had no right 'respond' for 'r'[\s\S]*still has the right 'observe'/)
+  expect(denied.stderr).toMatch(/had no permission 'respond' for 'r'[\s\S]*still has the permission 'observe'/)
   await expect(program.queue('pay.roll').declare()).rejects.toMatchObject({ code: 'Forbidden' })
   await expect(program.publish('a.b', 1)).rejects.toMatchObject({ code: 'Forbidden' })
   await program.queue('other').declare()

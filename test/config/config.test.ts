@@ -158,7 +158,7 @@ describe('parseNodeOptions', () => {
 
 it('an adapter that listens beyond loopback requires tokens', () => {
   const options = { ...valid, line: { listen: '0.0.0.0:4242' } }
-  const problem = 'tokens: must hold at least one, because line.listen is beyond loopback'
+  const problem = 'tokens: must hold at least one, because line.listen is a non-loopback address'
   expect(() => parseNodeOptions(options, { line: {} })).toThrow(problem)
   expect(parseNodeOptions({ ...options, tokens: ['t1'] }, { line: {} }).adapters).toEqual({
     line: { listen: { host: '0.0.0.0', port: 4242 } },

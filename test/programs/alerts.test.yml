@@ -200,7 +200,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: n1, job: orders }
-            exp_annotations: { summary: 'The node n1 lacks pages in 2 segments of streams, and no other node has sent them.' }
+            exp_annotations: { summary: 'The node n1 has 2 incomplete stream segments, and no other node has sent the missing pages.' }
       - alertname: MeshmqStreamPagesLost
         eval_time: 5m
         exp_alerts:

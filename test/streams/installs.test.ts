@@ -179,7 +179,7 @@ describe('the removal of a member', () => {
     'is refused until the %s has got the pages that it lacks',
     async (finder) => {
       const { cluster, holder, node } = await withOnlyCopyDown(finder)
-      const message = expect.stringMatching(`^'${node.id}' lacks pages in 1 .* '${holder.id}' may have the only copy`)
+      const message = expect.stringMatching(`incomplete .1 on '${node.id}'.* '${holder.id}' may have the only copy`)
       await expect(remove(cluster, holder)).rejects.toMatchObject({ code: 'Precondition', message })
       await cluster.restart()
       await cluster.until(() => node.core!.segments.incomplete === 0)
@@ -205,7 +205,7 @@ describe('the removal of a member', () => {
     node.start()
     await cluster.until(() => isInstalling(node))
     await cluster.pass(1_000)
-    await expect(remove(cluster, other)).rejects.toThrow(`'${node.id}' lacks pages in 2`)
+    await expect(remove(cluster, other)).rejects.toThrow(`2 on '${node.id}'`)
     expect(await remove(cluster, node)).toMatchObject({ done: true })
   })
 })

@@ -43,7 +43,7 @@ export const clusterLimits = {
     byDefault: 1_000_000,
   },
   redisBytes: { ...bytes('names and values of Redis keys', () => defaults.maxBytes), byDefault: 512 * MIB },
-  redisMemory: { ...bytes('memory of resident Redis keys', () => 512 * MIB), memoryEach: 1 },
+  redisMemory: { ...bytes('size of the Redis keys in memory', () => 512 * MIB), memoryEach: 1 },
   redisScriptUnits: {
     description: 'work of one Redis script or transaction',
     unit: 'count',

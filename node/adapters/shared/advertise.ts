@@ -13,7 +13,7 @@ const POLL_MS = 100
 /** Throws MeshError `Validation` if the adapter has no address that clients could be told. */
 export function requireAdvertised(config: NodeConfig, name: string, advertise: string | undefined): void {
   if (advertise !== undefined || isLoopbackHost(config.adapters[name]!.listen.host)) return
-  const why = `${name}.listen is beyond loopback, and clients connect to the address that the node tells them`
+  const why = `${name}.listen is a non-loopback address, and clients connect to the address that the node tells them`
   throw new MeshError('Validation', `${name}.advertise: must be set, because ${why}`)
 }
 

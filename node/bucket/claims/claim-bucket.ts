@@ -31,7 +31,7 @@ export async function claimBucket(
     throw new MeshError(
       'Precondition',
       `${describeStore(options, name)} has none of the cluster's ${expected.length} objects and none of its claims. Correct the ` +
-        "name or the nodes' endpoint. If the objects are gone for good, use --accept-missing (acceptMissing)",
+        "name or the nodes' endpoint. If the objects are permanently lost, use --accept-missing (acceptMissing)",
     )
   }
   // If the folder has objects but no ownership marker of this cluster, the cluster may be a copy, and the objects may

@@ -1,4 +1,4 @@
-/** `meshmq redis`: shows the keys, memory and scripts of Redis clients, and sets the resident prefixes. */
+/** `meshmq redis`: shows the keys, memory and scripts of Redis clients, and sets the in-memory prefixes. */
 import { type Command, Option } from 'commander'
 import type { RedisKeyTotals, RedisScriptCost } from '../../../wire/model/management/keyspace.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -47,7 +47,7 @@ async function showUsage(options: SessionOptions & { readonly json?: boolean }):
     await printTable(headings, rows)
     await printLine('')
   }
-  await printLine(`resident prefixes: ${usage.residentPrefixes.join(' ') || '(none)'}`)
+  await printLine(`in-memory prefixes: ${usage.residentPrefixes.join(' ') || '(none)'}`)
 }
 
 function totalsRow(name: string, { keys, bytes, memoryBytes }: RedisKeyTotals): string[] {

@@ -48,7 +48,7 @@ export function explain(
   kind?: (typeof canKinds)[number],
   streams?: StreamNames,
 ): Decision {
-  const has = (permission: string) => ({ isAllowed: true, reason: `'${user.user}' has the right '${permission}'` })
+  const has = (permission: string) => ({ isAllowed: true, reason: `'${user.user}' has the permission '${permission}'` })
   if (isPlainPermission(action)) {
     if (subject !== undefined)
       throw new MeshError('Validation', `'${action}' applies to the whole cluster, and takes no name`)

@@ -69,7 +69,7 @@ export function deny(user: UserInfo, requested: UserRights, checksSources = fals
         : []
     const others = related.flatMap((each) => user.rights[each] ?? [])
     for (const pattern of patterns.filter((each) => !isGiven([...allowed, ...others], each))) {
-      notes.push(`'${user.user}' had no right '${permission}' for '${pattern}'`)
+      notes.push(`'${user.user}' had no permission '${permission}' for '${pattern}'`)
     }
     const exceptions = patterns.filter((each) => isGiven([...left, ...others], each))
     return { allowed: left, denied: [...new Set([...denied, ...exceptions])] }
@@ -77,9 +77,10 @@ export function deny(user: UserInfo, requested: UserRights, checksSources = fals
   for (const permission of Object.keys(requested).filter(isPlainPermission)) {
     if (hasPlainPermission({ ...user.rights, ...changes.rights }, permission)) {
       notes.push(
-        `'${user.user}' still has the right '${permission}', since 'manage' and 'admin' include it: deny these too`,
+        `'${user.user}' still has the permission '${permission}', since 'manage' and 'admin' include it: deny these too`,
       )
-    } else if (!hasPlainPermission(user.rights, permission)) notes.push(`'${user.user}' had no right '${permission}'`)
+    } else if (!hasPlainPermission(user.rights, permission))
+      notes.push(`'${user.user}' had no permission '${permission}'`)
   }
   const after = { rights: { ...user.rights, ...changes.rights }, denied: { ...user.denied, ...changes.denied } }
   const host = [...(requested.queues ?? []), ...(requested.read ?? [])].find(

@@ -71,7 +71,7 @@ Examples:
       --cluster n1=ws://127.0.0.1:7101,n2=ws://127.0.0.1:7102,n3=ws://127.0.0.1:7103
   $ MESHMQ_SECRET=… meshmq start --config /etc/meshmq/n1.json --json
 
-Beyond loopback a node starts only with a secret (or --tls-ca) and with tokens. White space around them is ignored.
+On a non-loopback address a node needs a secret (or --tls-ca) and tokens. White space around them is ignored.
 Ctrl-C, SIGTERM or SIGHUP stops the node gracefully. A second signal, at least half a second later, ends it at once.`,
     )
     .action((options: StartCommandOptions) => runNode(options, adapters))

@@ -225,6 +225,6 @@ export function releasePage({ messages, buffer }: CursorPage): void {
 function incomplete(name: string): MeshError {
   return new MeshError(
     'OffsetGone',
-    `'${name}' has forgotten deletions that the reader has not seen; start again from its beginning`,
+    `'${name}' has discarded deletions that the reader has not seen; start again from its beginning`,
   )
 }

@@ -13,7 +13,7 @@ export interface RedisKeyTotals {
   readonly keys: number
   /** The size of the keys' names and values, which counts toward the limit `redisBytes`. */
   readonly bytes: number
-  /** The estimated memory of the resident keys on each node, which counts toward the limit `redisMemory`. */
+  /** The estimated size of the keys in memory on each node, which counts toward the limit `redisMemory`. */
   readonly memoryBytes: number
 }
 
@@ -39,7 +39,7 @@ export interface RedisUsage {
   readonly users: readonly (RedisKeyTotals & { readonly user: string })[]
   /** The 20 Lua scripts that have done the most work, in descending order. */
   readonly scripts: readonly RedisScriptCost[]
-  /** New lists and streams are kept in memory (resident) if their keys begin with one of these prefixes. */
+  /** New lists and streams are kept in memory if their keys begin with one of these prefixes. */
   readonly residentPrefixes: readonly string[]
 }
 

@@ -71,7 +71,7 @@ export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (re
     if ([...group.assignment.streams.keys()].some((name) => !context.view.allows('streamMetadata', name))) {
       throw new KafkaError(
         Code.topicAuthorizationFailed,
-        "the user lacks the right 'read', 'write' or 'configure' for a topic of the group",
+        "the user lacks the permission 'read', 'write' or 'configure' for a topic of the group",
       )
     }
     topics ??= new Map(

@@ -57,7 +57,7 @@ export async function visitPage(
   if (page.pending !== undefined) return { offset: read.offset, isStopped: false, pending: page.pending }
   if (page.lost !== undefined) {
     const [partition, first, count] = page.lost
-    warn('a Kafka consumer has met lost records', { stream: read.stream, partition, first, count })
+    warn('a Kafka consumer has reached records that are lost', { stream: read.stream, partition, first, count })
     if (page.isLossAccepted) return { offset: first + count, isStopped: false }
     throw new KafkaError(Code.corruptMessage, `the offsets ${first} to ${first + count - 1} are damaged on all nodes`)
   }
