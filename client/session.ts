@@ -27,7 +27,6 @@ import {
   type SuspendedNotice,
   type Welcome,
 } from '../wire/frames/session.ts'
-import { unreadOf } from '../wire/model/queue-stats.ts'
 import type { Clock } from './base/clock.ts'
 import { HandleKinds } from './base/handle-kinds.ts'
 import { checkOptions, type OptionRules, type Settings } from './base/options.ts'
@@ -43,7 +42,6 @@ import { OwnBindings } from './consume/own-bindings.ts'
 import { Receives } from './consume/receive.ts'
 import { SettleSender } from './consume/settle-sender.ts'
 import { SqsReceives } from './consume/sqs-receives.ts'
-import { Watchdog } from './consume/watchdog.ts'
 import { withLimitedConcurrency } from './message/flow-reads.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
@@ -74,7 +72,6 @@ export class Session implements ConnectionCallbacks {
   readonly #connection: Connection
   readonly #identity = new SessionIdentity()
   readonly #consumers = new Map<number, Consumer>()
-  readonly #watchdog: Watchdog
   readonly #permissions: PermissionWatch
   readonly #unawaited: UnawaitedPromises
   /** True while nothing may be sent, during a handover between two nodes. */
@@ -155,13 +152,6 @@ export class Session implements ConnectionCallbacks {
     }
     this.receives = new Receives(this.#context)
     this.sqsReceives = new SqsReceives(context)
-    this.#watchdog = new Watchdog(clock, {
-      consumers: () => this.#consumers.values(),
-      // The watchdog ignores messages that a stream group has not yet fetched from its stream. They may be waiting for
-      // an open Kafka transaction, and a reconnect would not help then.
-      ready: (name) => this.#context.queueInfo(name).then((info) => info.ready - unreadOf(info)),
-      stalled: (queue) => this.#stalled(queue),
-    })
   }
 
   /** Validates the options of a call, and returns their abort signal. */
@@ -231,7 +221,6 @@ export class Session implements ConnectionCallbacks {
     this.#isOver = true
     const closed = (isSent: boolean) =>
       error ?? new MeshError('Closed', 'the client is closed', { outcome: isSent ? 'unknown' : 'not-applied' })
-    this.#watchdog.stop()
     this.#connection.close()
     for (const subscription of [...this.subscriptions]) subscription.abandon(closed(true))
     this.responders.abandon(closed(true))
@@ -282,7 +271,6 @@ export class Session implements ConnectionCallbacks {
     this.requests.attached()
     this.broadcaster.attached()
     this.#resync(lastSequence, outcomes, consumers)
-    this.#watchdog.start()
     this.#onStart(undefined)
   }
 
@@ -292,7 +280,6 @@ export class Session implements ConnectionCallbacks {
 
   detached(): void {
     this.#isSendingPaused = false
-    this.#watchdog.stop()
     this.broadcaster.detached()
     for (const consumer of this.#consumers.values()) consumer.detached()
   }
@@ -420,7 +407,8 @@ export class Session implements ConnectionCallbacks {
 
   readonly #flush = (): void => {
     this.#flushScheduledMs = undefined
-    if (!this.#connection.attached || this.#isSendingPaused) return
+    if (!this.#connection.attached) return this.#connection.skipVirtualBackoff()
+    if (this.#isSendingPaused) return
     if (this.publisher.sequencer.isProbing) {
       this.publisher.sequencer.flush(this.#send, this.#connection.copiesLargeFrames)
       if (this.publisher.sequencer.isProbing) return
@@ -485,13 +473,6 @@ export class Session implements ConnectionCallbacks {
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)
     this.sqsReceives.endAll(error)
-  }
-
-  #stalled(queue: string): void {
-    this.feed.emit({ type: 'stalled', queue })
-    this.#connection.reset(
-      new MeshError('Connection', `the consumer of '${queue}' gets no messages, though the queue has some`),
-    )
   }
 }
 

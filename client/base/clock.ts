@@ -17,6 +17,8 @@ export interface Clock {
   setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void
   /** Only on a virtual clock: advances it by `ms`, and resolves when the due work is done. */
   readonly advance?: ((ms: number) => Promise<void>) | undefined
+  /** True if time stands still until a test moves it. The client then skips backoffs that would block the test. */
+  readonly isVirtual?: boolean | undefined
   /** Calls `callback` once, after the pending events. The client uses it to batch the frames of one event-loop turn. */
   defer(callback: () => void): void
   /** A random number in [0, 1). */

@@ -176,9 +176,11 @@ export class Connection {
     return this.#serverErrors.problem
   }
 
-  /** Drops the socket and tries the next server. */
-  reset(error: MeshError): void {
-    if (this.#state !== 'closed' && this.#state !== 'waiting') this.#lost(error, 'terminate')
+  /** Called when a frame waits for the connection. On a virtual clock, the backoff would not end by itself. */
+  skipVirtualBackoff(): void {
+    if (this.#state !== 'waiting' || !this.#clock.isVirtual) return
+    this.#cancelTimer()
+    this.#open()
   }
 
   close(): void {
@@ -414,7 +416,8 @@ export class Connection {
     // after each full round over the servers.
     const isAtOnce = error.code === 'Draining' && this.#attempts % servers.length !== 0
     // Full jitter: clients that lost the same node do not reconnect at the same moment.
-    const delayMs = isAtOnce ? 0 : this.#clock.random() * Math.min(maxMs, initialMs * 2 ** round)
+    const backoffMs = wasAttached && this.#clock.isVirtual ? 0 : Math.min(maxMs, initialMs * 2 ** round)
+    const delayMs = isAtOnce ? 0 : this.#clock.random() * backoffMs
     this.#state = 'waiting'
     this.#feed.emit({ type: 'reconnecting', attempt: this.#attempts, delayMs, error })
     this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.#open())

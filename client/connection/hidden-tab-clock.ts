@@ -19,6 +19,7 @@ interface Timer {
 
 export class HiddenTabClock implements Clock {
   readonly advance: Clock['advance']
+  readonly isVirtual: Clock['isVirtual']
   readonly #clock: Clock
   readonly #timers = new Set<Timer>()
   /** No timer is due before this time. Until then, an incoming frame need not scan for overdue timers. */
@@ -28,6 +29,7 @@ export class HiddenTabClock implements Clock {
   constructor(clock: Clock) {
     this.#clock = clock
     this.advance = clock.advance?.bind(clock)
+    this.isVirtual = clock.isVirtual
   }
 
   now(): number {
@@ -46,7 +48,7 @@ export class HiddenTabClock implements Clock {
     this.#clock.defer(callback)
   }
 
-  setTimer(ms: number, callback: () => void, kind?: 'periodic'): () => void {
+  setTimer(ms: number, callback: () => void): () => void {
     const cancel = () => {
       this.#timers.delete(timer)
       cancelTimer()
@@ -58,9 +60,7 @@ export class HiddenTabClock implements Clock {
         callback()
       },
     }
-    const cancelTimer = this.#clock.setTimer(ms, timer.fire, kind)
-    // A virtual clock postpones periodic timers on purpose, so incoming frames must not fire them as overdue.
-    if (kind !== undefined && this.advance !== undefined) return cancel
+    const cancelTimer = this.#clock.setTimer(ms, timer.fire)
     this.#timers.add(timer)
     this.#earliestMs = Math.min(this.#earliestMs, timer.atMs)
     return cancel

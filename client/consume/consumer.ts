@@ -59,6 +59,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   readonly #callbacks: ConsumerCallbacks
   /** The number that the cluster gave this consumer; undefined while the consumer does not exist there. */
   #incarnation: number | undefined
+  /** A private queue gets a new name after a lost session. */
   #queue = ''
   readonly #open = new SequenceMap<OpenDelivery>()
   readonly #buffer = new Deque<Delivery>()
@@ -99,11 +100,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#incarnation
   }
 
-  /** The name of the queue that the consumer reads. A private queue gets a new name after a lost session. */
-  get queue(): string {
-    return this.#queue
-  }
-
   get idPrefix(): string {
     return this.#settles.idPrefix
   }
@@ -119,10 +115,6 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   get size(): number {
     return this.#open.size
-  }
-
-  get isIdle(): boolean {
-    return this.#isAttached && !this.#isStopped && !this.#isSuspended && this.#open.size === 0
   }
 
   get reportsStarts(): boolean {

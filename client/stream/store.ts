@@ -190,7 +190,7 @@ export class Store<T = Body, Given = T> {
       } catch (error) {
         if (!(error instanceof MeshError && error.code === 'Conflict') || clock.now() >= deadlineMs) throw error
       }
-      await sleep(clock, backoffMs * clock.random(), signal)
+      await sleep(clock, clock.isVirtual ? 0 : backoffMs * clock.random(), signal)
     }
   }
 

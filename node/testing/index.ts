@@ -36,7 +36,8 @@ const FAKE_TICKS =
 /**
  * A cluster of one node in memory, for unit tests. It needs no ports or files and starts in a few milliseconds, so each
  * test can have its own. Time is virtual for the node and all of its clients: it stands still until
- * {@link TestMesh.advance} moves it. Nothing else about the node and the clients differs from production.
+ * {@link TestMesh.advance} moves it, so clients reconnect without backoff. Nothing else about the node and the clients
+ * differs from production.
  *
  * A call that has to wait for time returns only after `advance`: a request without a reply, a `receive` with `waitMs`
  * that finds no message, or a `redrive` or `move` with `perSecond`. Start such a call, call `advance`, and then await it.

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Client } from '../../client/index.ts'
+import { type Client, type Queue, RetryAfterError } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 
 const MONTH_MS = 30 * 86_400_000
@@ -95,5 +95,75 @@ describe('redrive and move', () => {
     expect(await labels.stats()).toMatchObject({ ready: 2 })
     await mesh.advance(5_000)
     expect(await moving).toBe(3)
+  })
+})
+
+describe('a consumer that may get none of the ready messages', () => {
+  const HOUR_MS = 3_600_000
+  const situations = {
+    'of a paused queue': async (jobs: Queue) => {
+      await jobs.declare()
+      await jobs.pause()
+    },
+    'beyond a rate limit': (jobs: Queue) => jobs.declare({ rate: { count: 1, perMs: HOUR_MS } }),
+    'behind a retry with their key': (jobs: Queue) => jobs.declare(),
+    'of another single active consumer': async (jobs: Queue) => {
+      await jobs.declare({ singleActive: true })
+      await (await mesh.connect()).queue('jobs').consume(() => new Promise(() => {}), { prefetch: 1 })
+    },
+  }
+
+  it.each(Object.entries(situations))('%s stays connected', async (_, declare) => {
+    const events: string[] = []
+    void (async () => {
+      for await (const { type } of client.status()) events.push(type)
+    })()
+    const jobs = client.queue('jobs')
+    await declare(jobs)
+    await jobs.consume(() => Promise.reject(new RetryAfterError(HOUR_MS)))
+    for (const body of [1, 2]) await jobs.send(body, { key: 'same' })
+    for (let i = 0; i < 10; i++) await mesh.advance(20_000)
+    expect(events).not.toContain('disconnected')
+    expect((await jobs.stats()).ready).toBeGreaterThan(0)
+  })
+})
+
+describe('no backoff needs `advance`', () => {
+  it('after a closed connection, for subscriptions and calls', async () => {
+    const worker = await mesh.connect({ name: 'worker', logger: false })
+    const bodies: unknown[] = []
+    await worker.subscribe('news', ({ body }) => void bodies.push(body))
+    for (const body of [1, 2]) {
+      const { session } = (await client.admin.connections()).connections.find((each) => each.client === 'worker')!
+      await client.admin.closeConnection(session)
+      await client.publish('news', body)
+      await mesh.settled()
+    }
+    expect(bodies).toEqual([1, 2])
+    await worker.queue('jobs').declare()
+  })
+
+  it('after a refused login is valid again', async () => {
+    const [root, shop] = ['root'.repeat(8), 'shop'.repeat(8)]
+    await client.admin.setUser('root', { tokens: { main: root }, rights: { admin: true } })
+    const { admin } = await mesh.connect({ token: root, logger: false })
+    const addShop = () => admin.setUser('shop', { tokens: { main: shop }, rights: { queues: ['#'], configure: ['#'] } })
+    await addShop()
+    const jobs = (await mesh.connect({ token: shop, logger: false })).queue('jobs')
+    await jobs.declare()
+    for (const call of [() => jobs.stats(), () => jobs.pause()]) {
+      await admin.removeUser('shop')
+      await mesh.settled()
+      await addShop()
+      await call()
+    }
+    expect(await jobs.stats()).toMatchObject({ paused: true })
+  })
+
+  it('after increments of several clients have conflicted', async () => {
+    await client.store('counts').declare()
+    const clients = [client, await mesh.connect(), await mesh.connect()]
+    const sums = await Promise.all(clients.map((each) => each.store('counts').increment('visits')))
+    expect(sums.sort()).toEqual([1, 2, 3])
   })
 })
