@@ -93,8 +93,9 @@ export async function audit(world: World, site: Site): Promise<void> {
   const hasNewLoss = ledger.accepted.length > losses
   // The caches may still have the lost messages.
   if (hasNewLoss && world.draws('readsAcrossLosses', 0.7)) await site.restart()
+  const usesAllReaders = hasNewLoss || ledger.lostPages.length > 0
   for (const kind of Object.keys(readers) as (keyof typeof readers)[]) {
-    if (!hasNewLoss && !world.random.chance(ledger.accepted.length > 0 ? 0.25 : 0.06)) continue
+    if (!usesAllReaders && !world.random.chance(ledger.accepted.length > 0 ? 0.25 : 0.06)) continue
     world.note(kind)
     await readWith(world, site, kind, readers[kind])
   }

@@ -34,6 +34,7 @@ async function verified(site: Site, content: Buffer, ledgers: Map<string, Ledger
   }
   // From now on, only the messages that the backup names may be missing.
   ledger.accepted = [...missingMessages]
+  ledger.lostPages = missingMessages.filter(({ isAccepted, key }) => !isAccepted && !(refersTo && key))
   return {
     content,
     ledgers,

@@ -26,10 +26,17 @@ export class Ledger {
   first = 0
   /** The offsets whose loss the operator has accepted. */
   accepted: Range[] = []
+  /**
+   * Those of `accepted` that a backup lacked although no cluster had accepted their loss, and that have no object
+   * anymore. The restored cluster treats them as lost pages, at which readers of Kafka and Redis get an error.
+   */
+  lostPages: Range[] = []
   /** The offsets that a read has passed as a gap. */
   readonly gaps = new Set<number>()
   /** The offset after the last message that was read. */
   readEnd = 0
+  /** The offset of each record of a transaction. Copies share it, since a backup may be newer than its ledger. */
+  transactional = new Map<number, number>()
 
   see(offset: number, id: number): void {
     const known = this.known.get(offset) ?? id
@@ -42,12 +49,23 @@ export class Ledger {
     return offset < this.first || this.accepted.some(({ first, next }) => first < end && offset < next)
   }
 
+  /** The lost pages that include this offset. */
+  lostPagesAt(offset: number): Range | undefined {
+    return this.lostPages.find(({ first, next }) => first <= offset && offset < next)
+  }
+
+  /** Whether this record's transaction was aborted by a restore, and the operator has since deleted its offset. */
+  hasDeletedAborted(id: number): boolean {
+    const offset = this.transactional.get(id)
+    return offset !== undefined && offset < this.first && !this.known.has(offset)
+  }
+
   /** The messages that a reader must get. */
   required(): number[] {
     return [...this.known].flatMap(([offset, id]) => (this.mayLack(offset) ? [] : id))
   }
 
   copy(): Ledger {
-    return Object.assign(new Ledger(), structuredClone({ ...this }))
+    return Object.assign(new Ledger(), structuredClone({ ...this }), { transactional: this.transactional })
   }
 }

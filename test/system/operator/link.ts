@@ -105,7 +105,9 @@ export class Link implements OperatedLink {
 
   async #missing(): Promise<number[]> {
     const { to, copied, messages } = await this.#ledgers()
-    const missing = messages.map(([, id]) => id).filter((id) => !copied.has(id) && !this.#excused.has(id))
+    // A deleted message does not come back. The destination can no longer tell whether it was aborted before that.
+    const isExcused = (id: number) => this.#excused.has(id) || to.hasDeletedAborted(id)
+    const missing = messages.map(([, id]) => id).filter((id) => !copied.has(id) && !isExcused(id))
     // The destination may have lost messages that nobody had read there.
     return missing.length > [...to.gaps].filter((offset) => !to.known.has(offset)).length ? missing : []
   }

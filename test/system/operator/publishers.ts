@@ -1,4 +1,5 @@
 /** Writes messages with the SDK and in Kafka's transactions, and enters those that are confirmed in the ledger. */
+import type { TestProducer, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { succeeded } from '../protocols/connections.ts'
 import { bodyOf } from './ledger.ts'
 import type { Site } from './site.ts'
@@ -31,6 +32,12 @@ export async function transact(world: World, site: Site, meanwhile = () => world
   const records = [nextMessage(world), nextMessage(world)]
   const [ledger, offsets] = [site.ledgers.get(ORDERS)!, [] as number[]]
   const request = { transactionalId, transactionTimeoutMs: 8_000 }
+  const produce = async (client: WireClient, producer: TestProducer, sequence: number) => {
+    const { id, body } = records[sequence]!
+    const { baseOffset } = succeeded(await client.produce(ORDERS, [body], { producer, sequence }))
+    offsets.push(baseOffset)
+    ledger.transactional.set(id, baseOffset)
+  }
   const producer = await world.attempt(() =>
     kafka.use(async (client) => {
       const { producerId, producerEpoch } = succeeded(await client.call('InitProducerId', request))
@@ -41,7 +48,7 @@ export async function transact(world: World, site: Site, meanwhile = () => world
         v3AndBelowTopics: [{ name: ORDERS, partitions: [0] }],
       })
       const producer = { transactionalId, producerId, producerEpoch }
-      offsets.push(succeeded(await client.produce(ORDERS, [records[0]!.body], { producer, sequence: 0 })).baseOffset)
+      await produce(client, producer, 0)
       return producer
     }),
   )
@@ -50,7 +57,7 @@ export async function transact(world: World, site: Site, meanwhile = () => world
   const committed = world.noise.chance(0.7)
   await world.attempt(() =>
     kafka.use(async (client) => {
-      offsets.push(succeeded(await client.produce(ORDERS, [records[1]!.body], { producer, sequence: 1 })).baseOffset)
+      await produce(client, producer, 1)
       succeeded(await client.call('EndTxn', { ...producer, committed }))
       if (committed) for (const [i, { id }] of records.entries()) ledger.see(offsets[i]!, id)
       world.note(committed ? 'commits' : 'aborts', `offsets ${offsets}`)

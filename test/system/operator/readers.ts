@@ -1,5 +1,6 @@
 /** Reads whole streams with the SDK, Kafka, Redis and their groups, and compares what arrives with the ledger. */
 import type { StreamGap } from '../../../client/index.ts'
+import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { Violation } from '../../simulation/violation.ts'
 import { succeeded } from '../protocols/connections.ts'
 import { idOf } from './ledger.ts'
@@ -7,6 +8,8 @@ import { publish } from './publishers.ts'
 import { READABLE } from './simulation.ts'
 import type { Site } from './site.ts'
 import { ORDERS, TABLE, type World } from './world.ts'
+
+const LOST_PAGES = /^REFUSED the offsets (\d+) to (\d+) are damaged on all nodes$/
 
 /** Reads all of a stream or its new messages with the SDK, and enters them in the ledger. Resolves with their offsets. */
 export async function read(world: World, site: Site, name: string, what: 'all' | 'new'): Promise<number[]> {
@@ -43,10 +46,14 @@ type Reader = (world: World, site: Site, receive: (body: unknown) => void) => ()
 export const readers = {
   kafkaReads(_, site, receive) {
     const { kafka } = site.adapters()
-    let offset = site.ledgers.get(ORDERS)!.first
+    const ledger = site.ledgers.get(ORDERS)!
+    let offset = ledger.first
     return async () => {
       const options = { isolationLevel: 1, maxWaitMs: 300 }
-      const { records, next } = succeeded(await kafka.use((client) => client.fetch(ORDERS, offset, options)))
+      const response = await kafka.use((client) => client.fetch(ORDERS, offset, options))
+      const lost = response.errorCode === Code.corruptMessage && ledger.lostPagesAt(offset)
+      // The operator moves the consumer past lost pages.
+      const { records, next } = lost ? { records: [], next: lost.next } : succeeded(response)
       for (const { value } of records) receive(value)
       offset = next ?? offset
     }
@@ -96,10 +103,18 @@ export function redisGroup(world: World, site: Site, receive: (body: unknown) =>
     })
 }
 
-/** Runs a reader of `ORDERS` until it has got all that the ledger requires. */
+/** Runs a reader of `ORDERS` until it has got all that the ledger requires, or Redis's error for lost pages. */
 export async function readWith(world: World, site: Site, name: string, reader: Reader): Promise<void> {
-  const missing = new Set(site.ledgers.get(ORDERS)!.required())
-  const step = reader(world, site, (body) => missing.delete(idOf(body)))
+  const ledger = site.ledgers.get(ORDERS)!
+  const missing = new Set(ledger.required())
+  const next = reader(world, site, (body) => missing.delete(idOf(body)))
+  const step = () =>
+    next().catch((error: Error) => {
+      const [, first, last] = LOST_PAGES.exec(error.message) ?? []
+      const lost = ledger.lostPagesAt(Number(first))
+      if (lost === undefined || Number(last) >= lost.next) throw error
+      missing.clear()
+    })
   await world.until(READABLE, async () => {
     for (let before = Number.POSITIVE_INFINITY; missing.size > 0 && missing.size < before; await step())
       before = missing.size
