@@ -21,7 +21,6 @@ export type { NemesisCounts } from './fault-target.ts'
 
 export class Nemesis {
   readonly #target: FaultTarget
-  readonly #budget: FaultBudget
   readonly #links: Links
   readonly #processes: Processes
   readonly #rollout: Rollout
@@ -32,7 +31,6 @@ export class Nemesis {
     const budget = new FaultBudget(target)
     const common = new CommonFaults(target, target.counts)
     this.#target = target
-    this.#budget = budget
     this.#links = new Links(target, common)
     this.#processes = new Processes(target, budget)
     const operators = new Operators(target, budget)
@@ -88,9 +86,8 @@ export class Nemesis {
     // Not within the step in which the failure was reported.
     this.#target.scheduler.after(0, () => {
       if (why === 'disk') this.#target.counts.diskFailures++
-      // A real node that is too old closes its storage before it exits. A crash may tear the log, so it needs the budget.
-      const mustClose = why === 'release' && node.core !== undefined && !node.isPaused && !this.#budget.mayCrash(node)
-      if (mustClose) return this.#processes.stopAndRestart(node)
+      // A node that is too old closes its storage before it exits, whereas a crash may tear the log.
+      else if (node.core !== undefined && !node.isPaused) return this.#processes.stopAndRestart(node)
       node.crash()
       this.#processes.restartLater(node)
     })
