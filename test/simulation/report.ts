@@ -61,6 +61,7 @@ export function describeFailure(
     'the last steps:',
     ...failure.trace.map((line) => `  ${line}`),
     `replay: npm run ${script} -- --seed ${seed}`,
+    'once the cause is fixed, add the seed to test/system/regressions.test.ts',
   ].join('\n')
 }
 
