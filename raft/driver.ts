@@ -83,12 +83,6 @@ export class RaftDriver {
   readonly #writes: Write[] = []
   /** The driver must apply entries up to this index. After a checkpoint install, the applied index may be higher. */
   #committedIndex: LogIndex = 0
-  /** The last entry that was postponed because it is slow to apply, so that it is postponed only once. */
-  #expensiveIndex: LogIndex = 0
-  /** The last long entry that was about to be applied. */
-  #longIndex: LogIndex = 0
-  /** No later entry is long, since each was checked when it was appended. */
-  #mayBeLongIndex: LogIndex
   #isPeerStalled = false
   /** True while committed entries are read back from storage. Nothing else is applied meanwhile. */
   #isReading = false
@@ -114,8 +108,7 @@ export class RaftDriver {
     this.#onFatal = options.onFatal
     this.#applyBytesMax = options.applyBytesMax ?? APPLY_BYTES_MAX
     this.#pendingReads = new PendingReads(Math.floor(options.random() * 2 ** 48))
-    this.#stalls = new ExpectedStalls(options.clock)
-    this.#mayBeLongIndex = this.#core.status().lastIndex
+    this.#stalls = new ExpectedStalls(options.clock, options.machine, this.#core.status().lastIndex)
     const tickMs = options.tickMs ?? TICK_MS
     const { electionTicks, heartbeatTicks } = { ...RAFT_DEFAULTS, ...options.tuning }
     this.#electionTicks = electionTicks
@@ -270,7 +263,7 @@ export class RaftDriver {
 
   /** Whether peers may be blocked by a long entry, so that their silence is no sign of a failure. */
   get excusesSilence(): boolean {
-    return this.#stalls.mayExcuse && this.#stalls.excusesSilence(this.#core.appliedIndex)
+    return this.#stalls.excusesSilence(this.#core.appliedIndex)
   }
 
   status(): RaftStatus {
@@ -284,7 +277,10 @@ export class RaftDriver {
   #run<T>(action: () => T): T | undefined {
     if (this.#isStopped) return undefined
     try {
-      if (this.#stalls.mayExcuse && this.excusesSilence) this.#core.excuseSilence()
+      if (this.#stalls.mayExcuse) {
+        this.#stalls.expire(this.#core.appliedIndex)
+        if (this.#stalls.mayExcuse) this.#core.excuseSilence()
+      }
       const ticks = this.#ticker.count()
       if (ticks > 0) this.#core.tick(ticks)
       const result = action()
@@ -365,13 +361,7 @@ export class RaftDriver {
   }
 
   #write({ reset, hardState, entries, token, messagesAfterSync }: Ready): void {
-    for (const entry of entries) {
-      const stallMsMax = this.#machine.stallMsMax?.(entry) ?? 0
-      if (stallMsMax === 0) continue
-      this.#mayBeLongIndex = Math.max(this.#mayBeLongIndex, entry.index)
-      if (this.#core.isLeader) this.#stalls.proposed(entry.index, stallMsMax)
-      else this.#stalls.expect(entry.index, stallMsMax)
-    }
+    for (const entry of entries) this.#stalls.appended(entry, this.#core.isLeader)
     if (token !== undefined) {
       this.#writes.push({ token, messages: messagesAfterSync })
       const hasBatch = hardState !== undefined || entries.length > 0
@@ -418,7 +408,7 @@ export class RaftDriver {
         this.#readBack(last)
         break
       }
-      if (this.#postpones(entry)) {
+      if (this.#stalls.postponeIfSlow(entry)) {
         this.#endTurn()
         break
       }
@@ -434,24 +424,6 @@ export class RaftDriver {
   }
 
   /**
-   * Whether to postpone a slow-to-apply entry by one event-loop turn; true once per entry. The delay lets the commit
-   * index reach the peers, so that all members stall at the same time. Otherwise an idle member would mistake the
-   * silence of the busy ones for a failure (ADR 58).
-   */
-  #postpones(entry: Entry): boolean {
-    if (entry.index <= this.#expensiveIndex) return false
-    const stallMsMax = entry.index > this.#mayBeLongIndex ? 0 : (this.#machine.stallMsMax?.(entry) ?? 0)
-    if (stallMsMax === 0 && !this.#machine.isExpensive?.(entry)) return false
-    this.#expensiveIndex = entry.index
-    if (stallMsMax === 0) return true
-    // The entry may be from an earlier run of the process, so this process need not have appended it.
-    this.#stalls.expect(entry.index, stallMsMax)
-    this.#longIndex = entry.index
-    this.#machine.beforeStall?.()
-    return true
-  }
-
-  /**
    * Stops applying entries for this event-loop turn, so that the transport can send. A leader sends heartbeats now,
    * because its heartbeat timer would need several more turns, each of which may be slow.
    */
@@ -463,13 +435,11 @@ export class RaftDriver {
   }
 
   #applyEntry(entry: Entry): void {
-    const startMs = entry.index === this.#longIndex ? this.#clock.now() : undefined
+    const startMs = this.#stalls.isLong(entry.index) ? this.#clock.now() : undefined
     this.#machine.apply(entry)
     this.#core.applied(entry.index)
     if (startMs === undefined) return
-    const stallMs = this.#clock.now() - startMs
-    this.#stalls.applied(stallMs, this.#core.peersHeardWithin(this.#electionTicks))
-    this.#machine.afterStall?.(stallMs)
+    this.#stalls.appliedLong(this.#clock.now() - startMs, this.#core.peersHeardWithin(this.#electionTicks))
   }
 
   /**
@@ -495,7 +465,7 @@ export class RaftDriver {
           // The state machine may have paused during the read from storage, or while applying the previous entry. The
           // remaining entries are read again when it resumes.
           if (entry.index > last || this.#isStopped || this.#machine.isPaused === true) return
-          if (this.#postpones(entry) || (i > 0 && this.#clock.now() >= deadlineMs)) {
+          if (this.#stalls.postponeIfSlow(entry) || (i > 0 && this.#clock.now() >= deadlineMs)) {
             this.#pendingReads.applied(this.#core.appliedIndex)
             this.#isReading = true
             from = entry.index

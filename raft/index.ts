@@ -9,6 +9,7 @@ export type { AppendRequest, InstallRequest, Message, VoteRequest } from './base
 export type { RaftOptions } from './base/options.ts'
 export type {
   Clock,
+  EntryClass,
   InstallOffer,
   LogStorage,
   RecoveredLog,

@@ -9,6 +9,7 @@ import {
   type Clock,
   decodeMembership,
   type Entry,
+  type EntryClass,
   EntryType,
   type GroupId,
   type InstallOffer,
@@ -347,12 +348,11 @@ export class Replica implements StateMachine {
     return this.#snapshotsInProgress > 0 || this.#heapShortage !== undefined || this.#node.segments.isBehind
   }
 
-  isExpensive(entry: Entry): boolean {
-    return entry.type === EntryType.command && this.machine.isExpensive(entry.data)
-  }
-
-  stallMsMax(entry: Entry): number {
-    return entry.type === EntryType.command ? this.machine.stallMsMax(entry.data) : 0
+  classify({ type, data }: Entry, only?: 'expensive' | 'long'): EntryClass {
+    if (type !== EntryType.command) return 'ordinary'
+    const stallMsMax = only === 'expensive' ? 0 : this.machine.stallMsMax(data)
+    if (stallMsMax > 0) return { stallMsMax }
+    return only !== 'long' && this.machine.isExpensive(data) ? 'expensive' : 'ordinary'
   }
 
   beforeStall(): void {

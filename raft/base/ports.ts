@@ -98,16 +98,20 @@ export interface InstallOffer {
   readonly mark: SnapshotMark
 }
 
+/**
+ * How long an entry may take to apply (raft/stalls.ts). All members apply an *expensive* entry at the same time. A *long*
+ * entry may block a member for up to `stallMsMax`, so members also expect each other's silence.
+ */
+export type EntryClass = 'ordinary' | 'expensive' | { readonly stallMsMax: number }
+
 /** The replicated state machine and its host. The driver passes each committed entry once per process, in log order. */
 export interface StateMachine {
   apply(entry: Entry): void
-  /** Whether the next entry may take long to apply. A leader then tells its peers of the commit before it begins. */
-  isExpensive?(entry: Entry): boolean
   /**
-   * The longest that applying this entry may block a member, or 0 for an ordinary entry. Members expect each other's
-   * silence around such a *long* entry (raft/stalls.ts). It is called when the entry is appended, and before it is applied.
+   * Called when the entry is appended, and when it is the next one to apply. With `only`, the other class need not be
+   * checked, which saves time on every entry. Default: all entries are ordinary.
    */
-  stallMsMax?(entry: Entry): number
+  classify?(entry: Entry, only?: 'expensive' | 'long'): EntryClass
   /** Called one event-loop turn before a long entry is applied. */
   beforeStall?(): void
   /** Called after a long entry was applied, with the time that this took. */

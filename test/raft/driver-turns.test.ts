@@ -53,7 +53,7 @@ test.each([true, false])(
     const { followers } = world
     // A heartbeat cannot commit the entry for a follower that has not acknowledged it.
     followers[0]!.storage.isHeld = true
-    Object.assign(leader.machine, { isExpensive: () => isExpensive })
+    Object.assign(leader.machine, { classify: () => (isExpensive ? 'expensive' : 'ordinary') })
     const known: boolean[] = []
     leader.machine.onApply = ({ index }) =>
       known.push(...followers.map(({ driver }) => driver.status().commitIndex >= index))

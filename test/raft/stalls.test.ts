@@ -15,8 +15,9 @@ async function start() {
   const leader = await world.elect()
   const peerStalls: boolean[] = []
   for (const { machine } of world.nodes) {
-    const stallMsMax = (entry: Entry) => (entry.type === 1 && textOf(entry) === 'long' ? STALL_MS_MAX : 0)
-    Object.assign(machine, { stallMsMax, onPeerStall: (isStalled: boolean) => peerStalls.push(isStalled) })
+    const classify = (entry: Entry) =>
+      entry.type === 1 && textOf(entry) === 'long' ? { stallMsMax: STALL_MS_MAX } : 'ordinary'
+    Object.assign(machine, { classify, onPeerStall: (isStalled: boolean) => peerStalls.push(isStalled) })
   }
   const stall = async () => {
     leader.machine.onApply = () => world.clock.jump(STALL_MS)

@@ -233,13 +233,13 @@ const stalls: readonly Mutation[] = [
   ]),
   mutate('excuse silence without end', 'ADR 67: a leader that fails silently is replaced after the excuse', [
     'raft/stalls.ts',
-    'this.#clock.now() >= this.#aftermathUntilMs',
-    'false',
+    'this.#clock.now() < this.#aftermathUntilMs',
+    'this.#aftermathUntilMs > 0',
   ]),
   mutate('excuse silence before the commit', 'ADR 67: nobody applies an entry that its leader has not committed', [
-    'raft/driver.ts',
-    'if (this.#core.isLeader) this.#stalls.proposed(',
-    'if (false) this.#stalls.proposed(',
+    'raft/stalls.ts',
+    'if (isLeader) this.#proposals.push(',
+    'if (false) this.#proposals.push(',
   ]),
   mutate('excuse a leader that campaigns', 'ADR 67: it has restarted or stepped down', [
     'raft/raft.ts',

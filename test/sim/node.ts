@@ -285,7 +285,7 @@ export class SimulatedNode {
       generateClusterId: () => `cluster-${random.uint32()}`,
       machine: {
         apply: (entry) => this.#apply(state, entry),
-        stallMsMax: (entry) => (isLong(entry) ? this.#world.stalls.msMax : 0),
+        classify: (entry) => (isLong(entry) ? { stallMsMax: this.#world.stalls.msMax } : 'ordinary'),
         onRoleChange: (change) => this.#changeRole(state, change),
         onInstall: (offer) => state.checkpointing?.offer(offer),
         onTrusted: () => {},
