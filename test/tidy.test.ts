@@ -255,6 +255,7 @@ describe('the documents', () => {
     'links',
     'logs',
     'node-configuration',
+    'node-messages',
     'permissions',
     'quotas',
   ]
@@ -270,7 +271,7 @@ describe('the documents', () => {
   })
 
   it('explain each logged warning in the error reference, or on a page that it links to', () => {
-    const index = readText('docs/reference/errors.md')
+    const index = ['errors', 'node-messages'].map((page) => readText(`docs/reference/${page}.md`)).join('\n')
     const linked = new Set(linkTargets(index).map((page) => `docs/reference/${page}`))
     const logging = [...sources.values()].filter(({ path }) => /^(client|node(?!\/cli))\//.test(path))
     const unexplained = checkLogMessages([index, ...[...linked].map(readText)].join('\n'), logging)
