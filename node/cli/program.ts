@@ -25,6 +25,7 @@ import { addCompletionCommand } from './completion.ts'
 import { Interruption } from './connect/connect.ts'
 import { codeOf, explain } from './io/format-error.ts'
 import { OutputError, outputFailure, printNote, watchOutput } from './io/output.ts'
+import { oneLine } from './io/terminal-text.ts'
 import { addCertCommand } from './local/cert.ts'
 import { addChaosCommand } from './local/chaos.ts'
 import { addDevCommand } from './local/dev.ts'
@@ -147,7 +148,7 @@ function withoutSecrets(message: string, args: readonly string[]): string {
   return args
     .map((arg) => arg.replace(/^(--[\w-]+=|-\w)/, ''))
     .flatMap((value) => [value, ...value.split(',')])
-    .filter((value) => /:.*@|:\/\/.*\?/s.test(value))
+    .filter((value) => /^[^:]*:.*@|^(?:(?!:\/\/).)*:\/\/.*\?/s.test(value))
     .reduce((text, address) => text.replaceAll(address, () => shownServer(address)), message)
 }
 
@@ -161,7 +162,7 @@ function fail(error: unknown): number {
 }
 
 function printError(code: string, message: string): void {
-  printNote(`${code}: ${message.replace(/\s*\n\s*/g, ' ')}`)
+  printNote(`${code}: ${oneLine(message)}`)
 }
 
 export async function runProgram(args: readonly string[]): Promise<void> {

@@ -75,6 +75,7 @@ describe('a syntax error in a configuration file is reported with its line', () 
     ['quotation marks of a word processor', '{\n\n  "id": “n1”\n}', 3, "Unexpected token '“'"],
     ['a bracket too many', '{\n  "id": "n1" }\n}', 3, 'Unexpected non-whitespace character after JSON'],
     ['an end that is missing', '{\n  "id": "n1"\n', 3, "Expected ',' or '}' after property value"],
+    ['a huge text that is cut short', `{\n"id": "${'\\"'.repeat(1_000_000)}`, 2, 'Unterminated string'],
     ['no content', '', 1, 'Unexpected end of JSON input'],
   ])('%s', (_, content, line, why) => {
     expect(() => read(content)).toThrow(`n1.json is not valid JSON: line ${line}: ${why}`)

@@ -93,3 +93,9 @@ it("A long chain of Laravel's jobs does not show as arguments", () => {
   const command = `O:3:"Job":3:{s:7:"chained";a:12:{${chain}}s:10:"chainQueue";N;s:4:"user";i:7;}`
   expect(textOf(laravel(command))).toBe('Laravel App\\Mail(user: 7)')
 })
+
+it('A large job with a long integer is read in linear time, whole or cut short inside a string', () => {
+  const job = `{"class":"Import","jid":"5f","args":[1234567890123456789,"${'\\"'.repeat(1_000_000)}"]}`
+  expect(textOf(job)).toMatch(/^Sidekiq Import\(1234567890123456789, "\\"/)
+  for (const end of [-3, -4]) expect(textOf(job.slice(0, end))).toBeUndefined()
+})

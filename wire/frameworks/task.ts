@@ -28,7 +28,8 @@ const BASE64_OF_OBJECT = 'ey'
 const LARAVEL_PROPERTIES =
   /^(?:job|connection|queue|messageGroup|deduplicator|delay|afterCommit|middleware|chained|chain(?:Connection|Queue|CatchCallbacks))$/
 
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g
+/** The closing quote is optional. Otherwise a string that was cut short is scanned again from each escaped quote. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"?|[\d.eE+-]+/gs
 
 const decoder = new TextDecoder()
 

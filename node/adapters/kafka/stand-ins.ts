@@ -39,10 +39,12 @@ export function listedGroups(context: RequestContext): (groupId: string) => bool
  * Whether the client uses librdkafka 2.10 or later. A language binding reports either librdkafka's version, or both
  * versions, as in `1.3.0-librdkafka-2.10.0`.
  */
-function forgetsBrokers(software: string, version: string): boolean {
+export function forgetsBrokers(software: string, version: string): boolean {
   if (!/^(librdkafka|confluent-kafka-.+)$/.test(software)) return false
-  const [, major = 0, minor = 0] = (/rdkafka-v?(\d+)\.(\d+)/.exec(version) ?? /(\d+)\.(\d+)/.exec(version) ?? []).map(
-    Number,
-  )
+  const [, major = 0, minor = 0] = (
+    /rdkafka-v?(\d+)\.(\d+)/.exec(version) ??
+    /(?<!\d)(\d+)\.(\d+)/.exec(version) ??
+    []
+  ).map(Number)
   return major > 2 || (major === 2 && minor >= 10)
 }

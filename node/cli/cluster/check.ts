@@ -25,6 +25,7 @@ import { durationIn, SECOND_MS } from '../io/duration.ts'
 import { codeOf, explain } from '../io/format-error.ts'
 import { example, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
+import { oneLine } from '../io/terminal-text.ts'
 
 const states = ['OK', 'WARNING', 'CRITICAL', 'UNKNOWN'] as const
 type State = 0 | 1 | 2 | 3
@@ -121,7 +122,7 @@ function parseThreshold(text: string, what = 'a number'): number {
 async function report(check: () => Promise<CheckResult>): Promise<void> {
   const result = await check().catch((error: unknown): CheckResult => {
     if (error instanceof Interruption) throw error
-    return { state: UNKNOWN, text: `${codeOf(error)}: ${explain(error).replace(/\s*\n\s*/g, ' ')}` }
+    return { state: UNKNOWN, text: `${codeOf(error)}: ${oneLine(explain(error))}` }
   })
   const perfData = Object.entries(result.perfData ?? {}).map(([name, values]) => `${name}=${values.join(';')}`)
   process.exitCode = result.state

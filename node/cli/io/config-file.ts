@@ -56,7 +56,8 @@ function parseJson(file: string, text: string): unknown {
 
 /** Replaces comments and trailing commas by spaces, so that every other character keeps its position. */
 function withoutExtras(text: string): string {
-  const string = /"(?:\\.|[^"\\\n])*"/.source
+  // The closing quote is optional. Otherwise an unterminated string is scanned again from each escaped quote.
+  const string = /"(?:\\.|[^"\\\n])*"?/.source
   const blank = (pattern: string, from: string) =>
     from.replace(new RegExp(`(${string})|${pattern}`, 'g'), (all, kept?: string) => kept ?? all.replace(/[^\n]/g, ' '))
   return blank(/,(?=\s*[}\]])/.source, blank(/\/\/[^\n]*|\/\*[\s\S]*?\*\//.source, text))

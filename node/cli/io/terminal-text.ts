@@ -15,6 +15,11 @@ export function escapeControls(text: string, kept = ''): string {
   })
 }
 
+/** Replaces each line break, with the white space around it, by one space. */
+export function oneLine(text: string): string {
+  return text.replace(/\s+/g, (space) => (space.includes('\n') ? ' ' : space))
+}
+
 /** Returns the number of terminal columns that the text takes. The text must have no control characters. */
 export function widthOf(text: string): number {
   return ASCII.test(text) ? text.length : [...text].reduce((sum, character) => sum + columnsOf(character), 0)

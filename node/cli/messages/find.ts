@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import type { MessageCopy, MessageWhereabouts } from '../../../client/index.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { oneLine } from '../io/terminal-text.ts'
 
 const nowhere = {
   gone: 'no queue has the message any more: it was settled, expired or deleted, or no queue was bound to its topic; streams are not searched',
@@ -45,7 +46,7 @@ function about({ state, client, node, since, isDeadLetter, deadLetters }: Messag
   }
   const [record] = deadLetters
   if (isDeadLetter && record !== undefined) {
-    const why = record.error === undefined ? '' : `: ${record.error.replace(/\s*\n\s*/g, ' ')}`
+    const why = record.error === undefined ? '' : `: ${oneLine(record.error)}`
     details.push(`dead letter of '${record.queue}', ${record.reason}${why}`)
   }
   return details.join(', ')

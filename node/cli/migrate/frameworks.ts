@@ -39,7 +39,7 @@ const rules: readonly Rule[] = [
   { framework: 'RQ', name: /\brq}?:results:/, form: 'resident' },
   { framework: 'RQ', name: /\brq}?:(?:queue|job):/, form: 'right' },
   { framework: 'Laravel', name: /queues:/, type: 'list', content: '"displayName"', form: 'resident' },
-  { framework: 'Laravel', name: /queues:.*:notify$/, type: 'list', form: 'resident' },
+  { framework: 'Laravel', name: /:notify$(?<=queues:.*:notify)/, type: 'list', form: 'resident' },
   { framework: 'Asynq', name: /^asynq:\{/, form: 'resident' },
   { framework: 'arq', name: /^arq:/ },
   { framework: BULL, name: BULL_KEY, sibling: ':id', form: 'resident' },

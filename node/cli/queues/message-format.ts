@@ -4,7 +4,7 @@ import { type Task, taskText } from '../../../wire/frameworks/task.ts'
 import { formatBody } from '../io/output.ts'
 import { bodyOf, describeBody, messageAsJson } from '../io/print-message.ts'
 import { type Rows, tableLines } from '../io/table.ts'
-import { escapeControls, shorten } from '../io/terminal-text.ts'
+import { escapeControls, oneLine, shorten } from '../io/terminal-text.ts'
 
 /** The most terminal columns that a message body or an error takes in the table of `meshmq message ls`. */
 const PREVIEW_WIDTH = 60
@@ -85,7 +85,7 @@ function errorOf({ lastError, isDeadLetter, deadLetters: [record] }: ListedMessa
 
 function headline(error: LastError | undefined): string {
   if (error === undefined) return ''
-  return `${error.name === undefined ? '' : `${error.name}: `}${error.message.replace(/\s*\n\s*/g, ' ')}`
+  return `${error.name === undefined ? '' : `${error.name}: `}${oneLine(error.message)}`
 }
 
 function preview(text: string): string {

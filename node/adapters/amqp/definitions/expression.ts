@@ -27,7 +27,7 @@ const TIMEOUT_MS = 5000
 /** The most steps of the linear-time engine for all expressions of one translation in a node: a fraction of a second. */
 const STEPS_MAX = 5_000_000
 
-const tokens = /\\.|\[(?:\\.|[^\]])*\]|\(\?(?:[:=!]|<[=!]?)|(?:[*+?]|\{\d+,?\d*\})\??|./gsu
+const tokens = /\\.|\[(?:\\.|[^\\\]])*\]?|\(\?(?:[:=!]|<[=!]?)|(?:[*+?]|\{\d+,?\d*\})\??|./gsu
 /** Syntax that JavaScript accepts with another meaning than PCRE. */
 const foreignSyntax = /\\[^\W_dDwWsSbB]|\[:|\[\^?\]|\{,|\p{Control}/u
 const wildcards = new RegExp(`([${ANY_TEXT}${SOME_TEXT}]+)`)
