@@ -111,9 +111,12 @@ describe('meshmq check', () => {
     ['queue jobs --warning 1', 1, /^WARNING: /],
     ['queue jobs --warning 1 --critical 1', 2, /^CRITICAL: /],
     ['queue jobs --consumers 1', 2, /^CRITICAL: .* 0 consumers/],
-    ['queue nowhere', 3, /^UNKNOWN: NotFound: there is no queue 'nowhere'\n$/],
+    ['queue nowhere', 3, /^UNKNOWN: NotFound: there is no queue 'nowhere'; .* use --missing-ok\n$/],
+    ['queue nowhere --missing-ok -w 5', 0, /^OK: there is no queue 'nowhere' \| ready=0;5;100000\n$/],
+    ['queue nowhere..at.all --missing-ok', 3, /^UNKNOWN: Validation/],
     ['lag mails --critical 0', 0, /^OK: no message waits in 'mails'/],
-    ['lag nowhere', 3, /^UNKNOWN: /],
+    ['lag nowhere', 3, /^UNKNOWN: .* use --missing-ok\n$/],
+    ['lag nowhere --missing-ok', 0, /^OK: .* \| age=0s;1800;3600\n$/],
   ])('%s ends with %i', async (check, code, line) => {
     const { stdout, ...ended } = await mesh('check', ...check.split(' '))
     expect([ended, stdout]).toEqual([{ code, stderr: '' }, expect.stringMatching(line)])

@@ -155,6 +155,15 @@ it('check queue counts a worker that holds a message, and one that keeps popping
   expect(await check(popping, 'queue', queue, '--consumers', '1')).toMatch(/^OK: .* 1 consumers/)
 })
 
+it('check queue --missing-ok accepts a drained Redis list, and still checks one with elements', async () => {
+  const scene = sceneOf('owner')
+  const checkList = () => check(scene, 'queue', scene.name, '--consumers', '1', '--missing-ok')
+  await scene.redis().lpush(scene.name, 'task')
+  expect(await checkList()).toMatch(/^CRITICAL: 1 messages wait/)
+  await scene.redis().rpop(scene.name)
+  await eventually(async () => (await checkList()).startsWith('OK: there is no queue'))
+})
+
 it('XACK ends a delivery', async () => {
   const scene = sceneOf('owner')
   await setUps.stream(scene)

@@ -41,6 +41,7 @@ interface CheckResult {
 interface Thresholds extends SessionOptions {
   readonly warning: number
   readonly critical: number
+  readonly missingOk?: boolean
 }
 
 /** `check lag` skips this queue unless it is named: dead letters stay until an operator handles them. */
@@ -48,6 +49,7 @@ const SKIPPED_QUEUE = DEAD_LETTERS
 const PAGE = 500
 /** A delivery within this many milliseconds shows that the queue has a worker, even if no consumer is listed. */
 const RECENT_DELIVERY_MS = 60_000
+const MISSING_OK_HELP = 'report OK if the queue does not exist, as is normal for a drained Redis list'
 
 export function addCheckCommands(program: Command): void {
   const check = program.command('check').description('check the cluster for scripts: one line, and an exit code')
@@ -69,19 +71,21 @@ export function addCheckCommands(program: Command): void {
     .description('check the numbers of ready messages and of consumers of a queue')
     .argument('<name>', 'name of the queue')
     .option('--consumers <n>', 'critical with fewer consumers than this', parseInteger(0), 0)
+    .option('--missing-ok', MISSING_OK_HELP)
   addThresholds(queue, '<n>', 'this many ready messages', (text) => parseThreshold(text), 10_000, 100_000)
   queue.addHelpText('after', example('meshmq check queue billing --warning 500 --critical 5000 --consumers 1'))
   addSessionOptions(queue).action((name: string, options: Thresholds & { consumers: number }) =>
-    report(() => checkQueue(name, options)),
+    report(() => checkQueue(name, options).catch(ifMissing(options, 'ready', 0))),
   )
   const lag = check
     .command('lag')
     .description('check the age of the oldest ready message')
     .argument('[queue]', `name of the queue or consumer group (default: all except ${SKIPPED_QUEUE})`)
+    .option('--missing-ok', MISSING_OK_HELP)
   addThresholds(lag, '<duration>', 'this age (seconds, or such as 5m)', parseAge, 1_800, 3_600)
   lag.addHelpText('after', example('meshmq check lag billing --warning 1m --critical 10m'))
   addSessionOptions(lag).action((name: string | undefined, options: Thresholds) =>
-    report(() => checkLag(name, options)),
+    report(() => checkLag(name, options).catch(ifMissing(options, 'age', '0s'))),
   )
   check.addHelpText(
     'after',
@@ -127,6 +131,18 @@ async function report(check: () => Promise<CheckResult>): Promise<void> {
   const perfData = Object.entries(result.perfData ?? {}).map(([name, values]) => `${name}=${values.join(';')}`)
   process.exitCode = result.state
   await printLine(`${states[result.state]}: ${result.text}${perfData.length > 0 ? ` | ${perfData.join(' ')}` : ''}`)
+}
+
+/** Returns a handler for NotFound. With `--missing-ok` it reports `zero` as the metric, so that its graph has no gap. */
+function ifMissing({ missingOk, warning, critical }: Thresholds, metric: string, zero: number | string) {
+  return (error: unknown): CheckResult => {
+    if (!(error instanceof MeshError) || error.code !== 'NotFound') throw error
+    if (missingOk) return { state: 0, text: error.message, perfData: { [metric]: [zero, warning, critical] } }
+    throw new MeshError(
+      'NotFound',
+      `${error.message}; if it is a Redis list, which exists only with elements, use --missing-ok`,
+    )
+  }
 }
 
 /** Returns a critical check result if no node answers. */
