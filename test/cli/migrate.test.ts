@@ -83,8 +83,9 @@ it('--replace spares the queues of other protocols', async () => {
   await from.set('ours', 1)
   expect((await migrate(from, to, '--replace')).stdout).toContain('"invoices": it is missing at the source')
   await from.rpush('invoices', 'a', 'b')
-  expect((await migrate(from, to, '--replace')).stderr).toContain('"invoices" would replace a queue')
-  expect(await to.llen('invoices')).toBe(1)
+  for (const flags of [['--dry-run'], []])
+    expect((await migrate(from, to, '--replace', ...flags)).stderr).toContain('"invoices" would replace a queue')
+  expect([await to.llen('invoices'), await to.get('ours')]).toEqual([1, '1'])
 })
 
 it('refuses the opposite direction of an unfinished copy, and a verification of no keys', async () => {

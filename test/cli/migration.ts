@@ -28,6 +28,21 @@ export async function send(redis: Redis, ...requests: (Request | string)[]): Pro
   await Promise.all(split.map(([command, ...args]) => redis.call(command, args)))
 }
 
+/** Expects both the dry run and the copy with `--replace` to refuse, and to leave the keys of `destination` as they are. */
+export async function expectRefusal(
+  destination: Redis,
+  error: RegExp,
+  ...[from, to, ...flags]: Parameters<typeof migrate>
+): Promise<void> {
+  const before = await dump(destination, false)
+  expect(before).not.toEqual({})
+  for (const more of [['--dry-run'], []]) {
+    const result = await migrate(from, to, '--replace', ...flags, ...more)
+    expect(result, more.join()).toMatchObject({ code: 1, stderr: expect.stringMatching(error) })
+    expect(await dump(destination, false)).toEqual(before)
+  }
+}
+
 const HOUR_MS = 3_600_000
 const hours = (ms: number) => (ms < 0 ? ms : Math.round(ms / HOUR_MS))
 /** Any reply. Each use knows its shape. */

@@ -1,4 +1,5 @@
 /** Decides before any write whether the copy would succeed, and finds what would behave differently afterwards. */
+import { limits as fixedLimits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { isSizeQuota } from '../../../wire/model/quotas.ts'
 import { matchesGlob } from '../../keyspace/base/glob.ts'
@@ -6,8 +7,10 @@ import { databaseOf, keyOf } from '../../keyspace/base/names.ts'
 import { approximateSize } from '../io/size.ts'
 import { retrying } from './connection.ts'
 import { oppositeMarker } from './marker.ts'
+import { commandRefusal } from './probes.ts'
 import { type Migration, numbersOf, type Server, shownKey } from './server.ts'
 import { REDIS_LIMITS, type Survey } from './survey.ts'
+import { hiddenKeys, hiddenWarning } from './visibility.ts'
 
 const MIB = 1024 * 1024
 const DATABASES_OF_MESHMQ = 16
@@ -82,12 +85,12 @@ export async function check(
     problems.push(
       `FROM is an unfinished copy of TO: swap the URLs, or delete the key ${opposite} of FROM to go this way`,
     )
-  const hidden = await hiddenKeys(migration, counts.keys)
-  if (hidden > 0) {
-    const problem = `the source has ${hidden} more keys than its user can list: give a user who may read all, or select keys with --match`
+  const hidden = await hiddenKeys(migration)
+  if (hidden !== undefined) {
     // During a dry run, the source's programs may still be adding and deleting keys.
-    if (isDryRun) warnings.push(problem)
-    else problems.push(problem)
+    const isRefused = hidden.problem !== undefined && !(isDryRun && hidden.isEstimate)
+    if (isRefused) problems.push(hidden.problem)
+    else warnings.push(hidden.problem ?? hiddenWarning(hidden))
   }
   if (source.info.role === 'slave' && source.info.master_link_status !== 'up')
     problems.push(
@@ -98,31 +101,51 @@ export async function check(
     if (mode === 'replace') warnings.push(`--replace deletes the destination's ${keys}`)
     else problems.push(`the destination already has ${keys}: select others, or give --replace to delete them`)
   }
+  if (present.spared.length > 0)
+    warnings.push(
+      `--replace keeps ${present.spared.length} queues and streams of other protocols, such as ${present.spared[0]}, and the verification reports them as differences`,
+    )
   if (counts.uncopyable > 0)
     problems.push(
       `${counts.uncopyable} keys cannot be copied: ${selected.problems.join('; ')}. Leave them out with --match`,
     )
-  if (counts.expiringFields > 0 && !(await retrying(() => destination.hasFieldTtls())))
+  const lacksFieldTtls = counts.expiringFields > 0 && !(await retrying(() => destination.hasFieldTtls()))
+  if (lacksFieldTtls)
     problems.push(`${counts.expiringFields} fields of hashes have a TTL, which ${destination.product} does not support`)
   if (counts.deletedPending > 0)
     warnings.push(`${counts.deletedPending} pending entries are not copied, since their messages were deleted`)
   if (destination.info.role === 'slave') problems.push('the destination is a replica: give the address of its master')
+  else {
+    const hasFieldTtls = counts.expiringFields > 0 && !lacksFieldTtls
+    const refusal = (await retrying(() => commandRefusal(destination, selected.types, hasFieldTtls)))?.message
+    const first = refusal ?? selected.refusal ?? present.refusal
+    if (first !== undefined) problems.push(first)
+  }
   const missingCommands = destination.isMeshmq ? await missingCommandsOf(migration) : []
   if (missingCommands.length > 0)
     warnings.push(`the source has served commands that meshmq lacks: ${missingCommands.join(', ')}`)
   const limits = limitNeeds(destination, selected, present)
   problems.push(...limits.flatMap((need) => limitProblem(need) ?? []), ...quotaProblems(destination, selected, present))
+  for (const [needed, most, what] of [
+    [counts.redisConsumers, fixedLimits.readerConsumersMax, 'consumers of groups'],
+    [counts.queuedMessages, fixedLimits.queuedMessagesMax, 'elements of queues'],
+  ] as const) {
+    if (destination.isMeshmq && needed > most)
+      problems.push(`the keys have ${needed} ${what}, but meshmq allows ${most}`)
+  }
+  // A copy that runs out of memory can resume. But an estimate is reason enough to keep the destination's keys.
+  const risks = mode === 'replace' && present.counts.keys > 0 ? problems : warnings
   const stateBytes = limits.reduce((sum, need) => sum + heapOf(need), NODE_BYTES)
   const heapMiB = limits.length === 0 ? undefined : 256 * Math.ceil((3 * stateBytes) / (256 * MIB))
   if (stateBytes > ALARM_SHARE * Number(destination.info.heap_limit)) {
-    warnings.push(
+    risks.push(
       `the memory alarm will probably stop the copy: start each node with NODE_OPTIONS=--max-old-space-size=${heapMiB}`,
     )
   }
   const { maxmemory, used_memory: used } = destination.info
   const room = Number(maxmemory) - Number(used) + present.counts.bytes
   if (!destination.isMeshmq && Number(maxmemory) > 0 && counts.bytes > room)
-    warnings.push(`the keys may not fit into the destination's maxmemory of ${approximateSize(Number(maxmemory))}`)
+    risks.push(`the keys may not fit into the destination's maxmemory of ${approximateSize(Number(maxmemory))}`)
   const rate = Number(source.info.total_commands_processed) / Math.max(1, Number(source.info.uptime_in_seconds))
   return {
     keys: counts.keys,
@@ -137,15 +160,6 @@ export async function check(
     warnings,
     problems,
   }
-}
-
-/** meshmq's SCAN leaves out the keys that the user may not see, so neither the copy nor the verification would miss them. */
-async function hiddenKeys({ source, pairs, match }: Migration, listed: number): Promise<number> {
-  if (!source.isMeshmq || match !== undefined) return 0
-  const size = () => pairs.reduce((sum, { from }) => sum + from.size, 0)
-  const before = size()
-  await retrying(() => source.refresh())
-  return Math.min(before, size()) - listed
 }
 
 /** The messages that other protocols hold or have delayed are no elements of their list, which may then not even exist. */

@@ -4,11 +4,11 @@ import { allOf, type Connection, retrying } from './connection.ts'
 import { classify, type Form } from './frameworks.ts'
 import { forEachPage } from './lanes.ts'
 import { type Marker, writeMarker } from './marker.ts'
+import type { Request } from './probes.ts'
 import { bytesOf, type Key, type Part, readKeys, readPages } from './read.ts'
-import type { Argument, Bytes } from './resp.ts'
-import { type Migration, type Pair, shownKey } from './server.ts'
-
-type Request = readonly [command: string, ...args: Argument[]]
+import type { Bytes } from './resp.ts'
+import type { Migration, Pair } from './server.ts'
+import { collisionProblem } from './survey.ts'
 
 /** The rows of a page are split into requests of this size, unless one row is larger. */
 const REQUEST_BYTES = 1024 * 1024
@@ -58,15 +58,16 @@ export async function clear({ pairs, match, destination }: Migration): Promise<v
   }
 }
 
-/** meshmq's FLUSHDB spares the queues and streams of other protocols, and the copy must not overwrite them either. */
+/**
+ * meshmq's FLUSHDB spares the queues and streams of other protocols, and the copy must not overwrite them either. The
+ * check has looked for them, but they may be newer, and meshmq 0.6 does not list them.
+ */
 async function flush({ from, to }: Pair): Promise<void> {
   await retrying(() => to.connection.call('FLUSHDB'))
   for await (const { keys } of to.scan(undefined)) {
     const counts = await retrying(() => allOf(keys.map((key) => from.connection.call('EXISTS', key))))
     const taken = keys[counts.indexOf(1)]
-    if (taken === undefined) continue
-    const problem = `the source's key ${shownKey(to, taken)} would replace a queue or stream of another protocol`
-    throw new MeshError('Precondition', `nothing was copied: ${problem}; delete that, or name another database`)
+    if (taken !== undefined) throw new MeshError('Precondition', `nothing was copied: ${collisionProblem(to, taken)}`)
   }
 }
 
@@ -80,7 +81,7 @@ async function copyKey({ from, to }: Pair, key: Key, isEmpty: boolean): Promise<
   let requests: Request[] = mustDelete ? [['DEL', name]] : []
   let needsScript = form === 'resident'
   const add = async (parts: readonly Part[]) => {
-    for (const request of parts.flatMap((part) => requestsOf(key, form, part))) {
+    for (const request of parts.flatMap((part) => requestsOf(key, form, part, to.server.countsEntries))) {
       const [command, , ...args] = request
       const isScripted = needsScript && command !== 'XGROUP' && args.length <= REQUEST_STRINGS
       requests.push(isScripted ? ['EVAL', CREATE_RESIDENT, 1, name, command, ...args] : request)
@@ -108,7 +109,7 @@ function remainingMs(deadline: number): number {
   return Math.max(0, Math.ceil(deadline - performance.now()))
 }
 
-function requestsOf({ name, type }: Key, form: Form, part: Part): Request[] {
+function requestsOf({ name, type }: Key, form: Form, part: Part, setsCounts: boolean): Request[] {
   switch (part.kind) {
     case 'rows': {
       const { rows, deadlines = [] } = part
@@ -123,22 +124,23 @@ function requestsOf({ name, type }: Key, form: Form, part: Part): Request[] {
       }
       return requests
     }
-    case 'lastId':
-      if (!part.isDeleted) return []
-      // No entry can have the id 0-0, so such a stream was created by a group. For other ids, XSETID would be simpler,
-      // but it makes a stream resident, which excludes groups.
-      return part.id === '0-0'
-        ? [
-            ['XGROUP', 'CREATE', name, 'migration', 0, 'MKSTREAM'],
-            ['XGROUP', 'DESTROY', name, 'migration'],
-          ]
-        : [
-            ['XADD', name, part.id, 'migration', ''],
-            ['XDEL', name, part.id],
-          ]
+    case 'lastId': {
+      const { id, added, maxDeletedId } = part
+      const requests = part.isDeleted ? deletedIdRequests(name, id) : []
+      // Redis computes a group's lag as `entries-added` minus `entries-read`, so it needs both or neither.
+      if (setsCounts && added) requests.push(['XSETID', name, id, 'ENTRIESADDED', added, 'MAXDELETEDID', maxDeletedId])
+      return requests
+    }
     case 'group':
       return [
-        ['XGROUP', 'CREATE', name, part.group, part.lastId],
+        [
+          'XGROUP',
+          'CREATE',
+          name,
+          part.group,
+          part.lastId,
+          ...(setsCounts ? ['ENTRIESREAD', part.entriesRead ?? -1] : []),
+        ],
         ...part.consumers.map((consumer): Request => ['XGROUP', 'CREATECONSUMER', name, part.group, consumer]),
       ]
     case 'pending':
@@ -159,6 +161,21 @@ function requestsOf({ name, type }: Key, form: Form, part: Part): Request[] {
         ]
       })
   }
+}
+
+/** Gives a stream a last id that no entry has. */
+function deletedIdRequests(name: Bytes, id: string): Request[] {
+  // No entry can have the id 0-0, so such a stream was created by a group. For other ids, XSETID would be simpler,
+  // but it makes a stream resident, which excludes groups.
+  return id === '0-0'
+    ? [
+        ['XGROUP', 'CREATE', name, 'migration', 0, 'MKSTREAM'],
+        ['XGROUP', 'DESTROY', name, 'migration'],
+      ]
+    : [
+        ['XADD', name, id, 'migration', ''],
+        ['XDEL', name, id],
+      ]
 }
 
 function batchesOf(rows: readonly Bytes[][]): Bytes[][] {

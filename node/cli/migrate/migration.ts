@@ -12,6 +12,7 @@ import { Report, withProgress, writesText } from './report.ts'
 import { type Migration, type Pair, Server } from './server.ts'
 import { survey } from './survey.ts'
 import { verify, writesSince } from './verify.ts'
+import { hiddenKeys, hiddenWarning } from './visibility.ts'
 
 export interface MigrationOptions extends TlsFiles {
   readonly dryRun?: boolean
@@ -72,10 +73,8 @@ async function runPhases(migration: Migration, options: MigrationOptions, report
 }
 
 async function checkPhase({ migration, options, report, isResumed }: Run): Promise<void> {
-  const surveyOf = (side: keyof Pair) => {
-    const databases = migration.pairs.map((pair) => pair[side])
-    return withProgress('checking', undefined, (onProgress) => survey(databases, migration, onProgress))
-  }
+  const surveyOf = (side: keyof Pair) =>
+    withProgress('checking', undefined, (onProgress) => survey(migration, side, options.replace === true, onProgress))
   const mode = options.replace ? 'replace' : isResumed ? 'resume' : 'new'
   const result = await check(migration, await surveyOf('from'), await surveyOf('to'), mode, options.dryRun === true)
   await report.checked(result)
@@ -100,10 +99,13 @@ async function verifyPhase({ migration, options, report, marker, isResumed }: Ru
   // A consumer may have taken messages since the check, and `--verify` has no check.
   report.warnUnlessChecked(withheldWarnings(migration))
   const callsBefore = source.calls
+  const hidden = await hiddenKeys(current)
+  if (hidden?.problem !== undefined) throw new MeshError('Precondition', `nothing was compared: ${hidden.problem}`)
+  if (hidden !== undefined) report.warnUnlessChecked([hiddenWarning(hidden)])
   const verification = await withProgress('verifying', report.selectedKeys, (onProgress) =>
     verify(current, marker.startedMs, onProgress),
   )
-  await report.compared(verification)
+  await report.compared({ ...verification, ...(hidden && { hiddenKeys: hidden.count }) })
   if (verification.differences > 0) {
     const writes = await writesSince(source, marker.calls)
     report.addSourceWrites(writes)
@@ -121,7 +123,7 @@ async function verifyPhase({ migration, options, report, marker, isResumed }: Ru
     await report.warn(`${problem}: make sure that none was to a selected key`)
   }
   if (isResumed || !options.verify) await deleteMarker(migration)
-  await report.verified(verification.keys)
+  await report.verified()
 }
 
 function selectsAllKeys({ source, match }: Migration): boolean {

@@ -32,9 +32,21 @@ export type Part =
       /** For a hash, when each row expires. */
       readonly deadlines?: readonly number[]
     }
-  /** `isDeleted` means that no entry has this id. */
-  | { readonly kind: 'lastId'; readonly id: string; readonly isDeleted: boolean }
-  | { readonly kind: 'group'; readonly group: Bytes; readonly lastId: string; readonly consumers: readonly Bytes[] }
+  /** `isDeleted` means that no entry has this id. Redis 6 does not know `added`, the number of entries ever added. */
+  | {
+      readonly kind: 'lastId'
+      readonly id: string
+      readonly isDeleted: boolean
+      readonly added: number | undefined
+      readonly maxDeletedId: string
+    }
+  | {
+      readonly kind: 'group'
+      readonly group: Bytes
+      readonly lastId: string
+      readonly entriesRead: number | undefined
+      readonly consumers: readonly Bytes[]
+    }
   /** `deleted` counts the pending entries that are left out, because the stream no longer has their messages. */
   | {
       readonly kind: 'pending'
@@ -203,7 +215,8 @@ function entries(source: Source, info: Fields, after: string | undefined): Read 
     const part: Part = { kind: 'rows', rows: reply.map(([id, fields]) => [id].concat(fields)) }
     const last = reply.length === 0 ? after : reply.at(-1)![0]
     if (reply.length === count && last !== lastId) return { parts: [part], next: entries(source, info, last) }
-    const parts: Part[] = [part, { kind: 'lastId', id: lastId, isDeleted: last !== lastId }]
+    const [added, maxDeletedId] = [info['entries-added'] as number | undefined, String(info['max-deleted-entry-id'])]
+    const parts: Part[] = [part, { kind: 'lastId', id: lastId, isDeleted: last !== lastId, added, maxDeletedId }]
     const groups = hasGroups ? await connection.call<unknown[]>('XINFO', 'GROUPS', name) : []
     return { parts, next: group(source, groups.map(fieldsOf), 0) }
   }
@@ -217,7 +230,8 @@ function group(source: Source, groups: readonly Fields[], index: number): Read |
     const reply = await source.connection.call<unknown[]>('XINFO', 'CONSUMERS', source.name, name)
     const consumers = reply.map((each) => fieldsOf(each).name as Bytes)
     const next = pending(source, name, '-', group(source, groups, index + 1))
-    return { parts: [{ kind: 'group', group: name, lastId, consumers }], next }
+    const entriesRead = (fields['entries-read'] ?? undefined) as number | undefined
+    return { parts: [{ kind: 'group', group: name, lastId, entriesRead, consumers }], next }
   }
 }
 

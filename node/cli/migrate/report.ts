@@ -60,8 +60,10 @@ export class Report {
     this.#results.verification!.sourceWrites = writes
   }
 
-  verified(keys: number): Promise<void> {
-    return this.#say(`verified ${keys} keys: both sides are equal`)
+  verified(): Promise<void> {
+    const { keys, hiddenKeys } = this.#results.verification!
+    const limited = `the source's user cannot see ${hiddenKeys} others, which were not compared`
+    return this.#say(`verified ${keys} keys: ${hiddenKeys === undefined ? 'both sides are equal' : limited}`)
   }
 
   warn(warning: string): Promise<void> {

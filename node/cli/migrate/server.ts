@@ -42,6 +42,11 @@ export class Server {
     return this.info.run_id && !this.isMeshmq ? this.info.run_id : this.dataId
   }
 
+  /** Whether a stream's `entries-added` and its groups' `entries-read` can be set. meshmq counts them itself. */
+  get countsEntries(): boolean {
+    return !this.isMeshmq && Number.parseInt(this.info.redis_version ?? '', 10) >= 7
+  }
+
   /** The numbers of the databases that have keys. */
   get usedDatabases(): number[] {
     return Object.keys(this.info).flatMap((name) => (/^db\d+$/.test(name) ? Number(name.slice(2)) : []))
@@ -143,9 +148,9 @@ export class Database {
     this.pager = new Pager(this.connection, BATCH_KEYS_MAX)
   }
 
-  /** The number of keys by the last INFO, which counts also those that the user may not see. */
+  /** The number of keys by the last INFO, with markers and those that the user may not see. */
   get size(): number {
-    return (numbersOf(this.server.info[`db${this.number}`]).keys ?? 0) - this.markers.size
+    return numbersOf(this.server.info[`db${this.number}`]).keys ?? 0
   }
 
   /** Servers count the hashes that have fields with a TTL, which usually saves one command for each hash. */
@@ -155,8 +160,9 @@ export class Database {
     return (subexpiry ?? volatile ?? Number(this.server.isMeshmq)) > 0
   }
 
-  async *scan(match: string | undefined, from = '0'): AsyncGenerator<KeyPage> {
+  async *scan(match: string | undefined, from = '0', type?: string): AsyncGenerator<KeyPage> {
     const options = ['COUNT', SCAN_COUNT, ...(match === undefined ? [] : ['MATCH', bytesOfText(match)])]
+    if (type !== undefined) options.push('TYPE', type)
     let cursor = from
     do {
       const [next, found] = await retrying(() => this.connection.call<[Bytes, Bytes[]]>('SCAN', cursor, ...options))

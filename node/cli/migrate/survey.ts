@@ -1,11 +1,15 @@
-/** Measures the selected keys of one side: what they are, and how much of each of meshmq's limits they would use. */
+/**
+ * Measures the selected keys of one side: what they are, how much of each of meshmq's limits they would use, and
+ * whether a server would refuse to copy or delete them.
+ */
 import { limits } from '../../../wire/limits.ts'
 import { isLongName, nameOfKey } from '../../keyspace/base/names.ts'
 import { retrying } from './connection.ts'
 import { classify } from './frameworks.ts'
+import { configureProbe, discarded, readProbe, refusalOf, writeProbe } from './probes.ts'
 import { bytesOf, ELEMENT_BYTES_MAX, type Key, readKeys, readPages, TYPES } from './read.ts'
 import { type Bytes, bytesOfText } from './resp.ts'
-import { type Database, type Migration, shownKey } from './server.ts'
+import { type Database, type Migration, type Pair, shownKey } from './server.ts'
 
 export const REDIS_LIMITS = [
   'redisKeys',
@@ -34,6 +38,10 @@ export interface Survey {
   readonly examples: string[]
   /** Why the first of the `uncopyable` keys cannot be copied. */
   readonly problems: string[]
+  /** The first refusal that the copy of a key, or its deletion, would get. */
+  refusal?: string | undefined
+  /** The keys that other protocols use, and that `--replace` therefore keeps. They count for nothing else. */
+  readonly spared: string[]
 }
 
 const EXAMPLES_MAX = 3
@@ -51,23 +59,34 @@ const SMALL_HASH_HEAP = [68, 4] as const
 const STREAM_STRING_HEAP = 28
 /** The quota `diskBytes` adds this to each message and value, and rounds messages up. A length in a message takes 2 bytes. */
 const [DISK_BYTES_EACH, DISK_ROUNDING] = [64, 1.02]
+/** The most fields and values in a stream's entry that fit into one request to meshmq. */
+const ENTRY_STRINGS_MAX = 2 ** 17 - 3
 const ESCAPES = 'a special byte counts as three'
 const EXCEEDS = `exceeds ${limits.nameBytesMax} bytes (${ESCAPES})`
 
+/** With `isReplacing`, the destination's keys are about to be deleted. */
 export async function survey(
-  databases: readonly Database[],
-  { match, destination }: Migration,
+  { pairs, match, destination }: Migration,
+  side: keyof Pair,
+  isReplacing: boolean,
   onProgress: (keys: number) => void,
 ): Promise<Survey> {
   const counts = { ...NO_COUNTS }
-  const result: Survey = { counts, types: {}, frameworks: new Set(), examples: [], problems: [] }
+  const result: Survey = { counts, types: {}, frameworks: new Set(), examples: [], problems: [], spared: [] }
   const residentPrefixes = destination.residentPrefixes.map(bytesOfText)
-  for (const database of databases) {
-    for await (const { keys } of database.scan(match)) {
-      const measures: Measure[] = []
+  for (const pair of pairs) {
+    const database = pair[side]
+    const isFlushed = side === 'to' && isReplacing && match === undefined && destination.isMeshmq
+    const spared = isFlushed ? await sparedKeys(pair, result) : new Set()
+    for await (const page of database.scan(match)) {
+      const [keys, measures] = [page.keys.filter((key) => !spared.has(key)), [] as Measure[]]
       await retrying(() =>
         readKeys(database, keys, async (key, i) => {
-          measures[i] = await measure(database, key, destination.endpoint.database ?? database.number, residentPrefixes)
+          const measured = await measure(database, key, pair.to.number, residentPrefixes)
+          measures[i] = measured
+          if (result.refusal !== undefined || key.type === 'none' || (side === 'to' && !isReplacing)) return
+          const refusal = await keyRefusal(pair, side, key, measured, match !== undefined)
+          result.refusal ??= refusal
         }),
       )
       for (const [i, { type, framework, problem, counts: own }] of measures.entries()) {
@@ -85,7 +104,43 @@ export async function survey(
   return result
 }
 
+/** Returns the destination's keys that FLUSHDB keeps, and adds them to the survey. */
+async function sparedKeys({ from, to }: Pair, result: Survey): Promise<Set<Bytes>> {
+  const spared = new Set<Bytes>()
+  for await (const { keys } of to.scan(undefined, '0', 'shared')) for (const key of keys) spared.add(key)
+  for await (const { keys } of spared.size > 0 ? from.scan(undefined) : []) {
+    const taken = keys.find((key) => spared.has(key))
+    if (taken !== undefined) result.refusal ??= collisionProblem(to, taken)
+  }
+  for (const key of spared) result.spared.push(shownKey(to, key))
+  return spared
+}
+
+export function collisionProblem(to: Database, key: Bytes): string {
+  return `the source's key ${shownKey(to, key)} would replace a queue or stream of another protocol; delete that, or name another database`
+}
+
+/** Probes what the copy does with a key of the source, or what `--replace` does with a key of the destination. */
+async function keyRefusal(
+  { from, to }: Pair,
+  side: keyof Pair,
+  { name, type, deadline }: Key,
+  { isObject }: Measure,
+  hasPattern: boolean,
+): Promise<string | undefined> {
+  const isConfigured = isObject && (side === 'to' || type === 'stream' || Number.isFinite(deadline))
+  const write = writeProbe(name)
+  const writes = to.server.isMeshmq ? discarded(write, ...(isConfigured ? [configureProbe(name)] : [])) : [write]
+  let refusal = await refusalOf(to.connection, [...writes, readProbe(name, isObject ? type : '')])
+  // The source may have a key that it hides from its user, and that the copy would therefore not bring back.
+  if (side === 'to' && hasPattern && from.server.isMeshmq)
+    refusal ??= await refusalOf(from.connection, [['EXISTS', name]])
+  return refusal?.message
+}
+
 interface Measure {
+  /** Whether the key is a queue or a stream on disk in meshmq. */
+  readonly isObject: boolean
   readonly type: string
   readonly framework: string | undefined
   readonly problem: string | undefined
@@ -102,7 +157,7 @@ async function measure(
   const { name, type } = key
   const { framework, form } = await classify(database, key)
   const counts = { ...NO_COUNTS, bytes: name.length }
-  let [rows, strings, largest, hasLongLabel, needsGroup] = [0, 0, 0, false, key.hasGroups]
+  let [rows, strings, largest, widest, hasLongLabel, needsGroup] = [0, 0, 0, 0, false, key.hasGroups]
   await readPages(database, key, (parts) => {
     for (const part of parts) {
       if (part.kind === 'group') {
@@ -124,6 +179,7 @@ async function measure(
           type === 'zset' ? row[0]!.length + 8 : bytesOf(row) + (type === 'stream' ? 16 - row[0]!.length : 0)
         counts.bytes += bytes
         largest = Math.max(largest, bytes)
+        widest = Math.max(widest, row.length - 1)
         strings += row.length - 1
         rows++
       }
@@ -148,7 +204,10 @@ async function measure(
   else if (hasLongLabel) problem = `has a group or a consumer whose name ${EXCEEDS}`
   else if (needsGroup && hasResidentName)
     problem = `needs consumer groups, but its name ${nameLength === 'long' ? EXCEEDS : 'has a resident prefix'}`
-  return { type, framework, problem, counts }
+  else if (widest > ENTRY_STRINGS_MAX) problem = `has an entry with more than ${ENTRY_STRINGS_MAX >> 1} fields`
+  else if (counts.queuedMessages > limits.queueMessagesMax)
+    problem = `has more than ${limits.queueMessagesMax} elements`
+  return { type, isObject, framework, problem, counts }
 }
 
 /** Only a resident key can have a `long` name in meshmq. */

@@ -14,6 +14,8 @@ const DIGEST_MODULUS = 2 ** 48
 export interface Verification {
   keys: number
   differences: number
+  /** The keys that the source hides from its user, and that the pattern may select. Absent if there are none. */
+  readonly hiddenKeys?: number
   /** The first differences. */
   readonly examples: { readonly key: string; readonly difference: string }[]
 }

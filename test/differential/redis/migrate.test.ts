@@ -8,7 +8,7 @@ import { FlowProducer, Queue, Worker } from 'bullmq'
 import type { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
 import { REDIS_PORT, redisAt } from '../../adapters/redis/cluster.ts'
-import { checkRoundTrips, clientAt, dump, migrate, numbered, send, urlOf } from '../../cli/migration.ts'
+import { checkRoundTrips, clientAt, dump, expectRefusal, migrate, numbered, send, urlOf } from '../../cli/migration.ts'
 import { CliProcess, program, runCli } from '../../cli/run-cli.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { HANG_MS, startCluster } from '../../proof/for-test.ts'
@@ -190,6 +190,49 @@ it('stops at a full destination, and resumes when it has room', async () => {
   expect([code, stderr]).toEqual([1, expect.stringMatching(/LimitExceeded: the destination .* has refused SET.*: OOM/)])
   await send(old, 'CONFIG SET maxmemory 0')
   expect(await migrate(mesh, old)).toMatchObject({ code: 0, stdout: expect.stringContaining('verified 300 keys') })
+})
+
+it.for(RELEASES)('--replace deletes nothing at %s if a later command would be refused', async (release) => {
+  const [mesh, old] = [await meshmq(), await realRedis([], release)]
+  await send(mesh, 'RPUSH list a', 'SADD set a', 'ZADD zset 1 a', 'HSET hash a 1', 'XGROUP CREATE stream g 0 MKSTREAM')
+  await old.set('old', 1)
+  const url = urlOf(old).replace('//', '//copier:secret@')
+  for (const command of ['RPUSH', 'SADD', 'ZADD', 'HSET', 'XADD', 'XGROUP', 'PEXPIRE', 'DEL']) {
+    await send(old, `ACL SETUSER copier reset on >secret ~* +@all -${command}`)
+    await expectRefusal(old, new RegExp(`refused ${command} .*NOPERM`), mesh, url)
+  }
+  await send(old, 'ACL SETUSER copier reset on >secret ~meshmq:* ~old ~zset ~list ~set ~stream +@read +@write +info')
+  await expectRefusal(old, /"hash": NOPERM/, mesh, url)
+  await send(old, 'CONFIG SET min-replicas-to-write 1')
+  await expectRefusal(old, /NOREPLICAS/, mesh, old)
+  await send(old, 'CONFIG SET min-replicas-to-write 0', 'CONFIG SET maxmemory 4mb')
+  await send(mesh, ...numbered(300).map((id) => `SET ${id} ${'x'.repeat(20_000)}`))
+  await expectRefusal(old, /maxmemory of 4/, mesh, old)
+})
+
+it('--replace deletes nothing if a stream exceeds a fixed limit of meshmq', async () => {
+  const [old, mesh] = [await realRedis(), await meshmq()]
+  await mesh.set('old', 1)
+  await old.call('XADD', ['wide', '1-1', ...numbered(2 ** 17)])
+  await expectRefusal(mesh, /"wide" has an entry with more than 65534 fields/, old, mesh)
+  await send(old, 'DEL wide', 'XGROUP CREATE s g 0 MKSTREAM')
+  await old.eval("for i = 0, 100000 do redis.call('XGROUP', 'CREATECONSUMER', 's', 'g', i) end", 0)
+  await expectRefusal(mesh, /100001 consumers of groups/, old, mesh)
+})
+
+it.for(RELEASES)('the way back to %s keeps entries-read and the lag of groups, if it has them', async (release) => {
+  const [mesh, old] = [await meshmq(), await realRedis([], release)]
+  for (const key of ['whole', 'trimmed', 'emptied']) {
+    await send(mesh, ...numbered(10).map((i) => `XADD ${key} 1-${i} a 1`), `XGROUP CREATE ${key} g 0`)
+    await send(mesh, `XREADGROUP GROUP g c COUNT ${key === 'emptied' ? 10 : 7} NOACK STREAMS ${key} >`)
+  }
+  await send(mesh, 'XTRIM trimmed MAXLEN 5', 'XTRIM emptied MAXLEN 0')
+  expect(await migrate(mesh, old)).toMatchObject({ code: 0 })
+  if ((await old.info('server')).includes('redis_version:6')) return
+  const progressOf = async (key: string) => ((await old.xinfo('GROUPS', key)) as unknown[][])[0]!.slice(8, 12)
+  for (const key of ['whole', 'trimmed']) expect(await progressOf(key), key).toEqual(['entries-read', 7, 'lag', 3])
+  await send(old, 'XADD emptied 2-0 a 1')
+  expect(await progressOf('emptied')).toEqual(['entries-read', 10, 'lag', 1])
 })
 
 it('says so if the source has restarted during the copy, or is still loading its data', async () => {

@@ -57,7 +57,9 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   for (const name of names) {
     const key = keyOf(name, database)
     if (key === undefined || (pattern !== undefined && !matchesGlob(pattern, key))) continue
-    if (type === undefined || (await typeOf(reads, reads.describe(name))) === type) keys.push(key)
+    // `TYPE shared` selects the keys that FLUSHDB keeps, which `meshmq migrate` must know beforehand.
+    if (type === 'shared' && !connection.services.host.redis.belongsToRedis(name)) keys.push(key)
+    else if (type === undefined || (await typeOf(reads, reads.describe(name))) === type) keys.push(key)
   }
   return [String(cursor), keys]
 }

@@ -90,7 +90,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     if (raw === undefined) return {}
     const view = host.viewOf(raw.session)
     const withheld = host.redis.withheldMessages().filter(([name]) => view.allows('queueStats', name))
-    const fields: Fields = { withheld_messages: JSON.stringify(withheld) }
+    const fields: Fields = { withheld_messages: JSON.stringify(withheld), sees_all_keys: Number(view.may('see', '#')) }
     for (const { quota, used, limit } of host.redis.quotasOf(host.userOf(raw.session) ?? ''))
       fields[`quota_${quota}`] = `used=${used},limit=${limit}`
     return fields

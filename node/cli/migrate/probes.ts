@@ -1,0 +1,57 @@
+/**
+ * Asks a server whether it would refuse a command, and changes nothing. Redis checks the permissions for a command
+ * before it parses the arguments. So a write with invalid arguments gets the refusal, or else a syntax error.
+ */
+import { allOf, type Connection, Refusal } from './connection.ts'
+import type { Argument, Bytes } from './resp.ts'
+import { MARKER_PREFIX, type Server } from './server.ts'
+
+export type Request = readonly [command: string, ...args: Argument[]]
+
+/** The refusals that do not end when keys are deleted, unlike `OOM`. */
+const LASTING = /^(NOPERM|READONLY|MISCONF|NOREPLICAS|ERR unknown command|WRONGTYPE.*which Redis cannot use)/
+/** A key that never exists. It needs the same permissions as a marker. */
+const NO_KEY = `${MARKER_PREFIX}probe`
+
+export const writeProbe = (key: Bytes): Request => ['SET', key, '', 'NX', 'XX']
+/** Needs meshmq's permission `configure`. */
+export const configureProbe = (key: Bytes): Request => ['XTRIM', key, 'probe', 0]
+/** The length of a list or stream is also refused if an object of another kind has its name. */
+export const readProbe = (key: Bytes, type: string): Request => [{ list: 'LLEN', stream: 'XLEN' }[type] ?? 'PTTL', key]
+
+/** meshmq checks permissions first only while it queues a transaction. That also keeps the probes out of its log. */
+export const discarded = (...writes: Request[]): Request[] => [['MULTI'], ...writes, ['DISCARD']]
+
+/** Returns the first lasting refusal of the requests. */
+export async function refusalOf(connection: Connection, requests: readonly Request[]): Promise<Refusal | undefined> {
+  const refusal = (error: unknown) =>
+    error instanceof Refusal && error.code !== 'Overloaded' ? error : Promise.reject(error)
+  const replies = await allOf(requests.map((request) => connection.call(...request).catch(refusal)))
+  return replies.find((reply): reply is Refusal => reply instanceof Refusal && LASTING.test(reply.reply))
+}
+
+/** Probes the marker, and each command that writes one of these types, since Redis can deny or rename any command. */
+export async function commandRefusal(
+  { main, isMeshmq, countsEntries }: Server,
+  types: Readonly<Record<string, number>>,
+  hasFieldTtls: boolean,
+): Promise<Refusal | undefined> {
+  if (isMeshmq) return refusalOf(main, discarded(writeProbe(NO_KEY)))
+  const requests = [writeProbe(NO_KEY)]
+  const add = (...lines: string[]) => {
+    for (const line of lines) requests.push(line.replace('KEY', NO_KEY).split(' ') as [string])
+  }
+  add('DEL KEY', 'UNLINK KEY', 'PEXPIRE KEY x')
+  if (types.hash) add('HSET KEY x x x')
+  if (hasFieldTtls) add('HPEXPIRE KEY x FIELDS 1 x')
+  if (types.zset) add('ZADD KEY x x')
+  if (types.stream) add('XADD KEY x x x', 'XDEL KEY x', 'XGROUP CREATE KEY x x', 'XCLAIM KEY x x x x')
+  if (types.stream) add('XGROUP CREATECONSUMER KEY x x', ...(countsEntries ? ['XSETID KEY x'] : []))
+  // RPUSH and SADD have no invalid arguments. If the user may begin a transaction, the server checks them as it queues them.
+  const isQueuing = await main
+    .call('MULTI')
+    .catch((error) => (error instanceof Refusal ? false : Promise.reject(error)))
+  if (isQueuing) add(...(types.list ? ['RPUSH KEY x'] : []), ...(types.set ? ['SADD KEY x'] : []))
+  // Closing discards the transaction, and needs no permission.
+  return refusalOf(main, requests).finally(() => main.close())
+}
