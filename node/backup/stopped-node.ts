@@ -7,6 +7,8 @@
  */
 import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { logHeader, viewOf } from '../../wire/frame.ts'
+import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
 import {
@@ -17,6 +19,7 @@ import {
   type OffloadedSegment,
   type Rewrite,
   type Seal,
+  StoredFrame,
   type StreamSegment,
 } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
@@ -120,6 +123,24 @@ export async function unusedSegments(source: ReplaySource): Promise<string[]> {
   const { checkpointed, writes } = await replay(source)
   const needed = new Set([...checkpointed, ...writes.map(({ segment }) => segment)].map(({ name }) => name))
   return names.filter((name) => !needed.has(name))
+}
+
+/** Counts the messages of the node's state whose log entries it lacks. */
+export async function missingBodies(source: ReplaySource): Promise<number> {
+  const { machine } = await replay(source)
+  const checkpoint = machine.checkpoint()
+  for (const _ of checkpoint.chunks());
+  const references = checkpoint.references()
+  const missing = await source.storage.wal.group(source.group).missing(references, machine.appliedIndex)
+  // Machine version 3 tracks only whole entries.
+  return missing.reduce((sum, index) => sum + Math.max(1, references.count(index)), 0)
+}
+
+/** Counts the messages that a command of the log publishes. */
+export function messagesIn(command: Uint8Array): number {
+  const view = viewOf(command)
+  const publishes = StoredFrame.all(command, view).filter(({ at }) => isPublishKind(logHeader.kind(view, at)))
+  return publishes.reduce((sum, { at }) => sum + logHeader.count(view, at), 0)
 }
 
 type ReplaySource = Pick<StoppedNodeOptions, 'group' | 'storage'>

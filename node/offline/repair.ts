@@ -1,6 +1,6 @@
 /** Inspects or repairs the data directory of a stopped node, on the real disk. */
 
-import { unusedSegments } from '../backup/stopped-node.ts'
+import { messagesIn, missingBodies, unusedSegments } from '../backup/stopped-node.ts'
 import { systemClock } from '../base/clock.ts'
 import { whyUnreadable } from '../checkpointing/read-checkpoint.ts'
 import { GROUP } from '../core/core.ts'
@@ -22,6 +22,8 @@ export function repairNode(dataDir: string, { acceptLoss = false } = {}): Promis
     wallNow: Date.now,
     acceptLoss,
     whyUnreadable,
+    messagesIn,
+    missingBodies: (storage) => missingBodies({ storage, group: GROUP }),
     unusedSegments: (storage) => unusedSegments({ storage, group: GROUP }),
   })
 }

@@ -11,6 +11,7 @@
  */
 import { decodeMembership, type Entry, InvariantError } from '../../raft/index.ts'
 import { ensureDirectory } from './files/directories.ts'
+import { SegmentFiles } from './log/segment-files.ts'
 import {
   checkDataDirectory,
   isStoreDamaged,
@@ -21,6 +22,9 @@ import {
   type StorageOptions,
   storagePlaces,
 } from './open-storage.ts'
+import { type CopyOptions, restoreCheckpoint, saveCheckpoint } from './repair/checkpoint-copy.ts'
+import { readLogContents } from './repair/log-contents.ts'
+import { lostEntries, lostFiles } from './repair/losses.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
 import { quarantine, quarantineFiles } from './start/quarantine.ts'
 import { findMismatch } from './start/reconcile.ts'
@@ -31,19 +35,18 @@ import { Doubts } from './store/doubts.ts'
 import { Identity, storedIdentity } from './store/identity.ts'
 import type { Store } from './store/store.ts'
 
-export interface RepairOptions
-  extends Pick<StorageOptions, 'files' | 'dataDir' | 'openStore' | 'group' | 'clock' | 'wallNow' | 'segmentBytes'> {
+export interface RepairOptions extends CopyOptions, Pick<StorageOptions, 'group' | 'clock' | 'segmentBytes'> {
   /**
    * Whether the operator accepts the loss of damaged data. If false, a repair reports its findings, and changes only
    * what every start changes.
    */
   readonly acceptLoss: boolean
-  /**
-   * Tries to restore the machine's state from the checkpoint. Resolves with the reason if that fails, else undefined.
-   */
-  readonly whyUnreadable?: (checkpoints: Checkpoints) => Promise<string | undefined>
   /** Resolves with the files of streams that neither the checkpoint nor the log needs. A start would delete them. */
   readonly unusedSegments?: (storage: NodeStorage) => Promise<string[]>
+  /** Counts the messages that a command of the log publishes. */
+  readonly messagesIn?: (command: Uint8Array) => number
+  /** Counts the messages of the state whose log entries are damaged or missing. */
+  readonly missingBodies?: (storage: NodeStorage) => Promise<number>
 }
 
 /** The result of `repairNode`. */
@@ -56,6 +59,13 @@ export interface RepairReport {
   readonly meaning: string | undefined
   /** Whether this repair has accepted the loss of the damaged data, so that the node can be started. */
   readonly accepted: boolean
+  /** How much data this repair has given up, one sentence for each kind. Empty if none. Absent unless `accepted`. */
+  readonly losses?: readonly string[]
+  /**
+   * The folder in which this repair has saved a copy of the checkpoint. A later repair needs it if the store gets lost,
+   * since the log can no longer be replayed from its start. Absent if no copy was saved.
+   */
+  readonly checkpointCopy?: string
   /** What the repair has not examined, so that `findings` says nothing about it. Absent if the node has no streams. */
   readonly unchecked?: string
 }
@@ -64,10 +74,20 @@ interface Diagnosis {
   readonly nodeId: string | undefined
   readonly findings: readonly string[]
   readonly meaning?: string
-  readonly accept?: () => Promise<void>
+  readonly accept?: () => Promise<Acceptance>
+}
+
+interface Acceptance {
+  readonly losses: readonly string[]
+  /** The damage that showed only once the store was quarantined. */
+  readonly findings?: readonly string[]
+  readonly checkpointCopy?: string
 }
 
 const ALL_PARTS = ['store', 'wal', 'streams']
+
+const STORE_GONE = 'the store is gone'
+const STREAM_FILES = 'segment files of streams'
 
 const UNCHECKED =
   "the segment files of streams, which 'meshmq backup --data' verifies, and objects in a bucket, which 'meshmq bucket check' verifies"
@@ -76,8 +96,8 @@ const meanings = {
   store:
     'Accepting moves the store to a lost-* folder; where there are other voters, a start does so too. The next start takes the identity from the log, ' +
     'and the node is in doubt until the other voters have verified its log; checkpoints come from the leader. If the node is the only ' +
-    'voter, all that was in its checkpoint alone is lost for good, and so is all after the first damage in its log, even if that damage ' +
-    'was accepted earlier. The loss includes offloaded segments: their objects stay in the bucket, ' +
+    'voter, it replays its log, from the copy of the checkpoint that an earlier repair has saved if there is one. Whatever the replay ' +
+    'does not reach is lost permanently. The loss includes offloaded segments: their objects stay in the bucket, ' +
     'but only a backup with --refer can make them readable again. If nothing is left, the whole directory is quarantined and the node starts empty.',
   checkpoint:
     'The node cannot start with this checkpoint. If a later release wrote it, start that release. Otherwise keep a copy of the ' +
@@ -105,9 +125,10 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
   await checkDataDirectory(options.files, options.dataDir)
   const { nodeId, findings, meaning, accept } = await diagnose(options)
   const accepted = options.acceptLoss && accept !== undefined
-  if (accepted) await accept()
+  const acceptance = accepted ? await accept() : undefined
   const hasSegments = (await options.files.list(options.dataDir)).includes('streams')
-  return { nodeId, findings, meaning, accepted, ...(hasSegments && { unchecked: UNCHECKED }) }
+  const all = [...findings, ...(acceptance?.findings ?? [])]
+  return { nodeId, ...acceptance, findings: all, meaning, accepted, ...(hasSegments && { unchecked: UNCHECKED }) }
 }
 
 async function diagnose(options: RepairOptions): Promise<Diagnosis> {
@@ -134,10 +155,12 @@ async function diagnoseParts(options: RepairOptions): Promise<Diagnosis> {
  * step, so that the operator need not repair twice. The loss is not accepted if the cluster is known to have other
  * voters.
  */
-async function acceptWithoutStore(options: RepairOptions): Promise<void> {
+async function acceptWithoutStore(options: RepairOptions): Promise<Acceptance> {
   await quarantineParts(options, ['store'])
-  const { meaning, accept } = await diagnoseParts(options)
-  if (meaning === meanings.soleVoter || meaning === meanings.unknownVoters) await accept?.()
+  const { findings, meaning, accept } = await diagnoseParts(options)
+  if (accept === undefined) return { losses: await quarantineAll(options) }
+  if (meaning === meanings.voter) return { losses: ["this node's checkpoint, which the other voters replace"] }
+  return { ...(await accept()), findings: findings.filter((each) => each !== STORE_GONE) }
 }
 
 async function inspect(options: RepairOptions, store: Store): Promise<Diagnosis> {
@@ -151,7 +174,11 @@ async function inspect(options: RepairOptions, store: Store): Promise<Diagnosis>
   if (nodeId === undefined) {
     if (stored === undefined && !logExists) return { nodeId, findings: [] }
     const findings = ['cannot determine which node the directory belongs to']
-    return { nodeId, findings, meaning: meanings.owner, accept: () => quarantineParts(options, ALL_PARTS) }
+    const accept = async () => {
+      const unreadable = await lostFiles(files, directory, 'files of the log')
+      return { losses: [...unreadable, ...(await quarantineAll(options))] }
+    }
+    return { nodeId, findings, meaning: meanings.owner, accept }
   }
   const readIdentity = async () => logIdentity
   const identity = await Identity.open({
@@ -174,7 +201,7 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
   const { mark } = doubts
   if (mark !== undefined) findings.push(`in doubt since ${new Date(mark.at).toISOString()}: ${mark.reason}`)
   if (doubts.isDamaged || origin === 'damaged') findings.push('a record of the store is damaged')
-  if (origin === 'missing') findings.push('the store is gone')
+  if (origin === 'missing') findings.push(STORE_GONE)
   if (checkpoints.damaged) findings.push('the checkpoint is damaged')
   findings.push(...log.findings)
   const why = await options.whyUnreadable?.(checkpoints)
@@ -187,7 +214,7 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
   if (isIntact) return { nodeId, findings }
   const meaning =
     log.soleVoter === undefined ? meanings.unknownVoters : log.soleVoter ? meanings.soleVoter : meanings.voter
-  return { nodeId, findings, meaning, accept: () => accept(options, nodeId, log) }
+  return { nodeId, findings, meaning, accept: () => accept(options, identity, log) }
 }
 
 /** A repair opens only directories that already have an identity, so it never needs a new incarnation. */
@@ -243,9 +270,25 @@ function describe(
   return { findings, forgets: soleVoter === true ? damages.length > 0 : forgets, membership, soleVoter }
 }
 
-async function accept(options: RepairOptions, nodeId: string, { membership, soleVoter }: LogFindings): Promise<void> {
+async function accept(
+  options: RepairOptions,
+  { nodeId, incarnation }: Identity,
+  log: LogFindings,
+): Promise<Acceptance> {
+  const { files, dataDir } = options
+  const places = storagePlaces(dataDir)
+  const contents = await readLogContents(
+    new SegmentFiles(files, places.log, { nodeId, incarnation }),
+    options.messagesIn,
+  )
+  const restored =
+    log.soleVoter === false ? undefined : await restoreCheckpoint(options, { id: nodeId, incarnation }, contents)
+  const { membership } = log
+  const soleVoter = restored !== undefined || log.soleVoter
   const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, generateIncarnation })
-  const { lastIndex } = storage.wal.group(options.group).recovered()
+  const { firstIndex, lastIndex } = storage.wal.group(options.group).recovered()
+  const isEndUnknown = soleVoter !== true || storage.report.forgets || firstIndex > contents.lastIndex + 1
+  const losses = lostEntries(contents, lastIndex, isEndUnknown)
   const isEmpty = lastIndex === 0 && storage.checkpoints.current === undefined
   // If no data is left, a node that was the only voter starts over as a new node. In a cluster with several voters the
   // node keeps its identity. The others may need its vote for a majority, and a new node would have no vote.
@@ -254,7 +297,8 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
     // Truncating the log has left stream segments that nothing refers to. No other node has them, so they are
     // quarantined before a start would delete them.
     const unused = (await options.unusedSegments?.(storage)) ?? []
-    if (unused.length > 0) await quarantineFiles(options.files, options.dataDir, options.wallNow(), 'streams', unused)
+    losses.push(...(await lostFiles(files, places.streams, STREAM_FILES, unused)))
+    if (unused.length > 0) await quarantineFiles(files, dataDir, options.wallNow(), 'streams', unused)
   }
   if (!isUseless && storage.doubt !== undefined) {
     // Store the cluster id before clearing the mark of data loss. A node that has neither a cluster id nor that mark
@@ -264,8 +308,20 @@ async function accept(options: RepairOptions, nodeId: string, { membership, sole
     }
     await storage.clearDoubt(storage.doubt.number)
   }
+  const bodies = (await options.missingBodies?.(storage)) ?? 0
+  if (bodies > 0) losses.push(`the bodies of ${bodies} stored messages, which are damaged or missing in the log`)
+  const needsCopy = soleVoter === true && firstIndex > 1 && storage.report.damages.length > 0
+  const copy = needsCopy ? await saveCheckpoint(options, storage.checkpoints) : undefined
   await storage.close()
-  if (isUseless) await quarantineParts(options, ALL_PARTS)
+  if (isUseless) losses.push(...(await quarantineAll(options)))
+  return { losses, ...(copy !== undefined && { checkpointCopy: copy }) }
+}
+
+/** Leaves the node without data, and resolves with the losses apart from the log's. */
+async function quarantineAll(options: RepairOptions): Promise<string[]> {
+  const segments = await lostFiles(options.files, storagePlaces(options.dataDir).streams, STREAM_FILES)
+  await quarantineParts(options, ALL_PARTS)
+  return [...segments, 'all queues, streams, keys, users and settings of this node: it starts empty']
 }
 
 async function quarantineParts({ files, dataDir, wallNow }: RepairOptions, names: readonly string[]): Promise<void> {

@@ -29,7 +29,11 @@ it('One repair lets a node start that has lost its store and its membership, and
   await mesh.stopNode('n1')
   rmSync(path.join(dataDir, 'wal', '0000000000000001.wal'), { force: true })
   writeFileSync(path.join(dataDir, 'store', 'CURRENT'), 'nonsense')
-  expect(await repairNode(dataDir, { acceptLoss: true })).toMatchObject({ accepted: true })
+  expect((await repairNode(dataDir, { acceptLoss: true })).losses).toEqual([
+    expect.stringMatching(/^at least \d+ log entries \(1 to /),
+    expect.stringMatching(/^5 segment files of streams, with 5\d{6} bytes/),
+    expect.stringContaining('it starts empty'),
+  ])
   await mesh.startNode('n1')
   await mesh.ready()
   expect([segmentsIn(dataDir, 'streams').length, segmentsIn(dataDir, 'lost-').length]).toEqual([0, 5])
@@ -44,7 +48,10 @@ it('A repair that cuts the log quarantines the segments that were sealed after t
   const bytes = readFileSync(log)
   bytes[bytes.indexOf('message 2 ')]! ^= 1
   writeFileSync(log, bytes)
-  expect(await repairNode(crashed, { acceptLoss: true })).toMatchObject({ accepted: true })
+  expect((await repairNode(crashed, { acceptLoss: true })).losses).toEqual([
+    expect.stringContaining('have 2 published messages'),
+    expect.stringContaining('3 segment files of streams'),
+  ])
   const offsetsIn = (prefix: string) =>
     segmentsIn(crashed, prefix)
       .map((name) => Number(name.split('-')[2]))

@@ -118,7 +118,7 @@ describe('an accepted loss', () => {
   test('lets the only voter of a cluster continue with what is left, without doubt', async () => {
     await prepare(1)
     await damageEntry(6)
-    expect(await diagnose(true)).toMatchObject({ accepted: true })
+    expect((await diagnose(true)).losses).toEqual([expect.stringContaining('at least 4 log entries (6 to 9)')])
     expect(await lastIndex()).toBe(5)
     expect(await doubt()).toBeUndefined()
     expect(await diagnose()).toMatchObject({ findings: [], meaning: undefined })
@@ -131,7 +131,7 @@ describe('an accepted loss', () => {
     expect(await doubt()).toBeDefined()
     const report = await diagnose(true)
     expect(report.findings).toEqual([expect.stringMatching(/^in doubt since 1970-01-01T00:00:01.000Z: .*0001\.wal/)])
-    expect(report.accepted).toBe(true)
+    expect(report).toMatchObject({ accepted: true, losses: [expect.stringContaining('any log entries after entry 5')] })
     expect(await doubt()).toBeUndefined()
     expect(await lastIndex()).toBe(5)
   })
@@ -141,7 +141,7 @@ describe('an accepted loss', () => {
     await writeFile(join(dataDir, 'store', 'CURRENT'), 'nonsense')
     expect(await diagnose()).toMatchObject({ findings: ['the store is damaged as a whole'], accepted: false })
     expect((await readdir(dataDir)).sort()).toEqual(['boot', 'store', 'wal'])
-    expect(await diagnose(true)).toMatchObject({ accepted: true })
+    expect((await diagnose(true)).losses).toEqual([expect.stringContaining("this node's checkpoint")])
     expect(await readdir(join(dataDir, 'lost-2000'))).toEqual(['store'])
     expect(await opened(async ({ identity, doubt }) => [identity.incarnation, doubt?.reason])).toEqual([
       'life-1',
@@ -190,6 +190,14 @@ describe('an accepted loss', () => {
     expect(await lastIndex()).toBe(0)
   })
 
+  test('says that the node starts empty if it has neither an intact store nor a log', async () => {
+    await prepare(1, 4)
+    await rm(join(dataDir, 'wal'), { recursive: true })
+    await writeFile(join(dataDir, 'store', 'CURRENT'), 'nonsense')
+    expect((await diagnose(true)).losses).toEqual([expect.stringContaining('it starts empty')])
+    expect(await opened(async ({ identity }) => identity.incarnation, true)).toBe('life-2')
+  })
+
   test('makes a directory that does not identify its node a new member', async () => {
     await prepare(3)
     await rm(join(dataDir, 'store'), { recursive: true })
@@ -197,7 +205,11 @@ describe('an accepted loss', () => {
     await mkdir(join(dataDir, 'wal'))
     await writeFile(logFile(), Buffer.alloc(segmentBytes))
     await expect(lastIndex()).rejects.toMatchObject({ code: 'IdentityMissing' })
-    expect(await diagnose(true)).toMatchObject({ nodeId: undefined, accepted: true })
+    expect(await diagnose(true)).toMatchObject({
+      nodeId: undefined,
+      accepted: true,
+      losses: [`1 files of the log, with ${segmentBytes} bytes`, expect.stringContaining('starts empty')],
+    })
     expect(await opened(async ({ identity }) => identity.incarnation)).toBe('life-2')
   })
 })

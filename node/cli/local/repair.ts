@@ -35,11 +35,17 @@ async function runRepair({ data, acceptLoss = false, json }: RepairCommandOption
   const { repairNode } = await import('../../index.ts')
   const report = await repairNode(data, { acceptLoss })
   if (json) return printJson(report)
-  const { nodeId, findings, meaning, accepted, unchecked } = report
+  const { nodeId, findings, meaning, accepted, losses, checkpointCopy, unchecked } = report
   await printLine(nodeId === undefined ? data : `${data}, node ${nodeId}`)
   for (const finding of findings) await printLine(`  ${finding}`)
   if (findings.length === 0) await printLine(`  nothing is damaged${unchecked ? ' in the log and the store' : ''}`)
   if (unchecked) await printLine(`  not checked: ${unchecked}`)
+  if (losses !== undefined) await printLine(losses.length > 0 ? '\nGiven up:' : '\nNo data was given up.')
+  for (const loss of losses ?? []) await printLine(`  ${loss}`)
+  if (checkpointCopy !== undefined)
+    await printLine(
+      `\nKeep ${checkpointCopy}: if the store gets damaged too, a repair needs this copy of the checkpoint.`,
+    )
   if (accepted) await printLine('\nAccepted. The node can be started.')
   else if (meaning === undefined) await printLine('\nThere is nothing to accept: start the node.')
   else await printLine(`\n${meaning}\n\nTo accept it, run this again with --accept-loss.`)

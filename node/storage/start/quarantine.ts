@@ -34,7 +34,8 @@ export async function quarantineFiles(
   await move(files, join(dataDir, folder), to, names)
 }
 
-async function makeFolder(files: Files, dataDir: string, wallMs: number): Promise<string> {
+/** Creates a new `lost-…` folder, and resolves with its path. */
+export async function makeFolder(files: Files, dataDir: string, wallMs: number): Promise<string> {
   const present = await files.list(dataDir)
   let time = Math.floor(wallMs)
   while (present.includes(`lost-${time}`)) time++
