@@ -334,7 +334,7 @@ it.for([
   [
     'a group of a stream with a resident prefix',
     ['XGROUP', 'CREATE', 'memory:s', 'g', 0, 'MKSTREAM'],
-    'its name has a resident prefix',
+    'its name has an in-memory prefix',
   ],
   ['a key whose escaped name grows too long', ['SET', Buffer.alloc(2730, 255), 1], 'a name of more than 8 KiB'],
 ] as const)('a dry run refuses %s', async ([, request, problem]) => {

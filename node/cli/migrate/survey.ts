@@ -61,7 +61,7 @@ const STREAM_STRING_HEAP = 28
 const [DISK_BYTES_EACH, DISK_ROUNDING] = [64, 1.02]
 /** The most fields and values in a stream's entry that fit into one request to meshmq. */
 const ENTRY_STRINGS_MAX = 2 ** 17 - 3
-const ESCAPES = 'a special byte counts as three'
+const ESCAPES = 'after percent-encoding'
 const EXCEEDS = `exceeds ${limits.nameBytesMax} bytes (${ESCAPES})`
 
 /** With `isReplacing`, the destination's keys are about to be deleted. */
@@ -203,7 +203,7 @@ async function measure(
   if (nameLength === 'too long') problem = `has a name of more than 8 KiB (${ESCAPES})`
   else if (hasLongLabel) problem = `has a group or a consumer whose name ${EXCEEDS}`
   else if (needsGroup && hasResidentName)
-    problem = `needs consumer groups, but its name ${nameLength === 'long' ? EXCEEDS : 'has a resident prefix'}`
+    problem = `needs consumer groups, but its name ${nameLength === 'long' ? EXCEEDS : 'has an in-memory prefix'}`
   else if (widest > ENTRY_STRINGS_MAX) problem = `has an entry with more than ${ENTRY_STRINGS_MAX >> 1} fields`
   else if (counts.queuedMessages > limits.queueMessagesMax)
     problem = `has more than ${limits.queueMessagesMax} elements`
