@@ -41,7 +41,7 @@ const manifest = JSON.parse(readText('package.json')) as {
 const entryPoints = packageEntryPoints()
 /**
  * Files that nothing imports, but that are started by name: by the scripts of package.json, by .ci/run, by a person
- * (the examples, the writers of a release's data), by the packaging check, by the tests with processes, by the worker
+ * (the examples), by the release script, by the packaging check, by the tests with processes, by the worker
  * pools of the simulators and of jepsen-lite, by the benchmarks, or by Node as module hooks.
  */
 const startedElsewhere =
@@ -54,6 +54,7 @@ const documents = [
   'README.md',
   'CHANGELOG.md',
   'CONTRIBUTING.md',
+  'SECURITY.md',
   'bench/README.md',
   'bench/METHOD.md',
   'bench/WORKLOADS.md',

@@ -5,6 +5,7 @@ import { Abort, Meter } from '../../node/keyspace/base/meter.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../node/keyspace/base/replies.ts'
 import { dataCommands, keysOf } from '../../node/keyspace/commands/data.ts'
 import { findCommand, keyspaceCommands } from '../../node/keyspace/table.ts'
+import { releasesFrom } from '../releases/releases.ts'
 import { runs } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { drawCommand, drawnNames } from './draw.ts'
@@ -37,13 +38,15 @@ function runAll(keyspace: MemoryKeyspace, commands: string, isResp3 = false): st
     .at(-1)!
 }
 
-const VERSION_7_NAMES = new URL('../releases/83b3fad7/keyspace-commands.txt', import.meta.url)
-
-it('keeps the commands of machine version 7, so that a new command needs a later version', () => {
-  const names = [...keyspaceCommands.keys()].filter((name) => findCommand(name, 7) !== undefined)
-  expect(names.sort()).toEqual(readFileSync(VERSION_7_NAMES, 'utf8').trim().split(/\s+/))
-  expect(findCommand('GET', 6)).toBeUndefined()
-})
+it.each(releasesFrom('0.5.0'))(
+  'keeps the commands of machine version $machineVersion, so that a new command needs a later version',
+  ({ release, machineVersion }) => {
+    const recorded = readFileSync(new URL(`../releases/${release}/keyspace-commands.txt`, import.meta.url), 'utf8')
+    const names = [...keyspaceCommands.keys()].filter((name) => findCommand(name, machineVersion) !== undefined)
+    expect(names.sort()).toEqual(recorded.trim().split(/\s+/))
+    expect(findCommand('GET', 6)).toBeUndefined()
+  },
+)
 
 describe('random commands', () => {
   it('are drawn for every row of the table', () => {

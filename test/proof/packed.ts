@@ -49,6 +49,7 @@ const inputs = [
   'bench/report/ratios.svg',
   'README.md',
   'CONTRIBUTING.md',
+  'SECURITY.md',
   'CHANGELOG.md',
   'LICENSE',
 ]

@@ -10,7 +10,7 @@ import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import type { MeshError } from '../../wire/errors.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
-import { newestOrAll } from '../releases/releases.ts'
+import { NEWEST_RELEASE, newestOrAll, RELEASES } from '../releases/releases.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
@@ -105,13 +105,9 @@ async function expectStreamsWork(running: ProcessCluster, client: Client): Promi
 
 it.each(
   newestOrAll([
-    { release: 'dd7a707', hasTls: false },
-    { release: 'a87c527', hasTls: false },
+    ...RELEASES.map(({ release }) => ({ release, hasTls: false })),
     { release: 'a87c527', hasTls: true },
-    { release: '56ef0fa7', hasTls: false },
-    { release: 'b61466cc', hasTls: false },
-    { release: '83b3fad7', hasTls: false },
-    { release: '83b3fad7', hasTls: true },
+    { release: NEWEST_RELEASE.release, hasTls: true },
   ]),
 )(
   'fails no call and loses nothing while nodes go from $release to this build, and back (TLS: $hasTls)',

@@ -44,6 +44,7 @@ interface Report {
 interface Opened {
   readonly folder: string
   readonly report: Report
+  readonly machineVersion: number
   /** The contents of the bucket. */
   readonly objects: ReadonlyMap<string, Buffer>
   readonly isRestored: boolean
@@ -54,7 +55,7 @@ interface Opened {
 const OPTIONS = { tokens: [TOKEN], accessKeySecret: ACCESS_KEY_SECRET, segmentBytes: 2 * 1024 * 1024 }
 const MOVED = 600
 
-describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $version', ({ release }) => {
+describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $version', ({ release, machineVersion }) => {
   const folder = path.join(import.meta.dirname, release, 'features')
   const report = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Report
   const refer = report.version6 !== undefined
@@ -62,7 +63,7 @@ describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $vers
   const restore = (mesh: LoopbackMesh, file: AsyncIterable<Uint8Array>) =>
     restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
   const unzip = (name: string) => createReadStream(path.join(folder, name)).pipe(createGunzip())
-  const withBucket = { folder, report, objects: refer ? loadObjects(folder) : new Map() }
+  const withBucket = { folder, report, machineVersion, objects: refer ? loadObjects(folder) : new Map() }
 
   test('are in its data directories', async () => {
     const mesh = await prepare(3)
@@ -74,7 +75,7 @@ describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $vers
   test('are in its backup, which needs no object of the bucket', async () => {
     const mesh = await prepare(1)
     await restore(mesh, unzip('backup.gz'))
-    await check(mesh, { folder, report, objects: new Map(), isRestored: true, late: [] })
+    await check(mesh, { ...withBucket, objects: new Map(), isRestored: true, late: [] })
     const client = await mesh.clientOf(undefined, { token: TOKEN })
     expect(await take(client, 'temporary')).toEqual(['held'])
   })
@@ -128,7 +129,7 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   const before = await start()
   await before.close()
   const claims = () => [...(surroundings?.store.objects.keys() ?? [])].filter((key) => key.includes('/claim.'))
-  if (version6) expect(mesh.node('n1').status().machine.version).toBe(version7 ? 7 : 6)
+  if (version6) expect(mesh.node('n1').status().machine.version).toBe(opened.machineVersion)
   if (!version7) expect(claims()).toEqual([])
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {

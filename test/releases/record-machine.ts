@@ -1,10 +1,12 @@
 /**
- * Records what the machine of a release does with random logs. To use it, check out that release, copy the folder `test`
- * into it, and run `tsx test/releases/record-machine.ts FILE` there. Then put FILE into the release's folder here.
+ * Records what the machine does with random logs and at its limits, and which Redis commands it knows. The release
+ * script runs it in a checkout of the release.
  */
 import { writeFileSync } from 'node:fs'
+import path from 'node:path'
 import process from 'node:process'
 import { gzipSync } from 'node:zlib'
+import { keyspaceCommands } from '../../node/keyspace/table.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { withRandomProducers } from '../machine/kafka/producers/mixed-log.ts'
 import { randomFlows } from '../machine/random/flows.ts'
@@ -24,8 +26,8 @@ const COMBINED_LOGS = 20
 const RESIDENT_LOGS = 24
 const FROM_THE_START = { index: 1, version: MACHINE_VERSION }
 
-const [file] = process.argv.slice(2)
-if (file === undefined) throw new Error('usage: tsx test/releases/record-machine.ts FILE')
+const [target] = process.argv.slice(2)
+if (target === undefined) throw new Error('the argument must be the folder for the results')
 const records = [
   // Most logs follow the release's newest rules from the start. Every sixth is upgraded on the way.
   ...fc
@@ -45,7 +47,8 @@ const records = [
   // Their states are large, and the other logs have checkpoints with the same tables.
   ...logsAtLimits().map((log) => ({ ...recordOf(log, FROM_THE_START), checkpoint: undefined })),
 ]
-writeFileSync(file, gzipSync(JSON.stringify(records), { level: 9 }))
+writeFileSync(path.join(target, 'machine.json.gz'), gzipSync(JSON.stringify(records), { level: 9 }))
+writeFileSync(path.join(target, 'keyspace-commands.txt'), `${[...keyspaceCommands.keys()].sort().join('\n')}\n`)
 
 function recordRandom(log: readonly LogEntry[], raisedAt: number): MachineRecord {
   let raise: MachineRecord['raise']

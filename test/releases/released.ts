@@ -1,6 +1,6 @@
 /**
- * The program of a release, to run beside the present build. test/releases/NAME/package.tgz is the result of `npm pack`
- * for that commit, without declarations, source maps, bundles, the dashboard and the fault-injection suite.
+ * The program of a release, to run beside the present build. test/releases/NAME/package.tgz has the modules of that
+ * commit's package, without declarations, source maps, bundles, the dashboard and the fault-injection suite.
  */
 import { execFileSync } from 'node:child_process'
 import {

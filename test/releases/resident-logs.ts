@@ -1,6 +1,6 @@
 /**
  * Logs for the record of a machine version, with Redis's resident keys: random traffic, the exceptions that the workers
- * of job frameworks get at limits, and scripts at their limits.
+ * of job frameworks get at limits, and scripts at the limits of each kind of attempt.
  */
 import { gzipSync } from 'node:zlib'
 import { Chooser } from '../machine/random/draws.ts'
@@ -19,6 +19,12 @@ const UUID = '00000000-0000-4000-8000-00000000abcd'
 const grow = (key: string, bytes: number) => `SETRANGE ${key} ${bytes - 1} x`
 const passes = (outcome: unknown) => outcome === undefined || Array.isArray(outcome)
 const loop = (count: number | string, body: string) => script(`for i = 1, ${count} do ${body} end`)
+const ENDLESS = script('while true do end')
+const FILLS_KEYS = loop('math.huge', `redis.call('SETRANGE', i, 1000000, 'x')`)
+const FILLS_LUA = script(
+  `local all, text = {}, string.rep('x', 1000000)`,
+  `for i = 1, math.huge do all[i] = text .. i ${call('GET missing')} end`,
+)
 
 export function randomResidentLog(seed: number): Uint8Array[] {
   const [random, scene] = [new Chooser(seed), residentScene(new World())]
@@ -166,16 +172,54 @@ const scenarios: Record<string, (scene: Scene) => void> = {
     const bob = login('bob', { redisBytes: 1 })
     for (const command of ['RPUSH own.queue:b 1', 'LPUSH own.queue:b 2']) bob.run(command)
   },
-  scripts({ run, pipeline }) {
-    run(loop(12_000_000, ''))
-    run(script('while true do end'))
+  scripts({ run, attempt, pipeline }) {
     run(loop(20_000, `redis.call('HSET', 'hash', i, i)`))
     run(script(call('DEL missing'), call('DEL hash')))
-    run(loop('math.huge', `redis.call('SET', 'key', 1) for j = 1, 10000000 do end`))
-    run(loop('math.huge', `redis.call('SETRANGE', i, 1000000, 'x')`))
-    run(script('local all = {}', `for i = 1, 100 do all[i] = string.rep('x', 1000000) .. i end`))
+    attempt('reduced', loop(12_000_000, ''))
+    attempt('reduced', ENDLESS)
+    attempt('reduced', loop('math.huge', `redis.call('SET', 'key', 1) for j = 1, 10000000 do end`))
+    for (const command of [FILLS_KEYS, FILLS_LUA]) attempt('reduced', command)
     for (const command of ['MEMORY USAGE key', 'CONFIG GET save', 'INFO']) run(script(call(command)))
     pipeline({ operations: [], commands: [{ database: 0, isResp3: false, args: ['MEMORY', 'USAGE', 'key'] }] })
+  },
+  workOfAttempts({ attempt, setLimit, machine }) {
+    bisect(4_900_000, 5_100_000, (count) => passes(attempt('short', loop(count, ''))))
+    // Copying bytes costs many units and little time, so this reaches the default limit.
+    attempt('long', loop('math.huge', `${call(grow('key', MIB))} ${call('DEL key')}`))
+    bisect(2 ** 30, 2 ** 34, (value) => {
+      setLimit('redisScriptUnits', value)
+      return machine.limits().some(({ name, limit }) => name === 'redisScriptUnits' && limit === value)
+    })
+    setLimit('redisScriptUnits', 200_000)
+    const writes = `for i = 1, 50 do redis.call('SET', i, 1) end`
+    for (const kind of ['short', 'reduced', 'long'] as const)
+      bisect(1, 200_000, (count) => passes(attempt(kind, script(writes, `for i = 1, ${count} do end`, call('GET 1')))))
+  },
+  // An error names the budget that it has exceeded, so one failure for each budget is enough.
+  memoryOfLongAttempts({ world, attempt, setAlarm }) {
+    const exceedAll = () => {
+      for (const command of [ENDLESS, FILLS_KEYS, FILLS_LUA]) attempt('long', command)
+    }
+    const report = (node: string, heapBytes: number) => {
+      world.node({ type: 'nodeStarted', node, bootId: 1 })
+      world.node({ type: 'memoryMeasured', node, bootId: 1, level: 'none', heapBytes })
+    }
+    exceedAll()
+    report('n1', 8_000 * MIB)
+    for (const command of [ENDLESS, FILLS_KEYS]) attempt('long', command)
+    report('n2', 503 * MIB)
+    exceedAll()
+    setAlarm('high')
+    attempt('long', ENDLESS)
+  },
+  lookAhead({ attempt, send, push }) {
+    push('list')
+    send({ operations: [{ type: 'put', name: 'value', count: 1 }] })
+    const namesBoth = (before: number, between: number) => {
+      const [wait, pause] = [before, between].map((count) => `for i = 1, ${count} do end`)
+      return 'others' in (attempt('long', script(wait!, call('GET value'), pause!, call('LPOP list'))) as object)
+    }
+    for (const before of [0, 100_000]) bisect(1, 400_000, (between) => namesBoth(before, between))
   },
 }
 

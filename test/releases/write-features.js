@@ -1,8 +1,7 @@
 /**
- * Writes the directories of three nodes, their bucket and both kinds of backup with a release from 0.5.0 on, in which
- * every feature has left its state: `npx tsx test/releases/write-features.js PROJECT NAME`, as for write.js. The result
- * is the folder test/releases/NAME/features, which features.test.ts opens. Its `remote` is the only node of a second
- * cluster, at the other end of the links.
+ * Writes the directories of three nodes, their bucket and both kinds of backup, in which every feature has left its
+ * state. The release script runs it in a checkout of the release. The result is the folder `features`, which
+ * features.test.ts opens. Its `remote` is the only node of a second cluster, at the other end of the links.
  *
  * The checkpoints have an exchange and an idle queue that expires. Release 0.2.0 cannot read such a checkpoint itself.
  */
@@ -168,6 +167,7 @@ async function fill(client) {
   await retried.nack({ delayMs: HOUR_MS })
   await client.admin.setQueues('billing', { maxAttempts: 9 })
   await client.admin.setQueues('reports.#', { visibilityTimeoutMs: 600_000 })
+  await client.admin.setLimit('redisScriptUnits', 500_000_000)
 
   await client.admin.setUser('ada', { password: 'a long password', rights: { queues: ['late'] } })
   await client.admin.setUser('shop', { tokens: { main: 'the-token-of-the-shop' }, rights: { publish: ['orders.#'] } })

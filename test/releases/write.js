@@ -1,11 +1,9 @@
 /**
- * Writes data directories with a release of meshmq, for later builds to open:
- * `node test/releases/write.js PROJECT NAME`. PROJECT is a folder with that release in its node_modules. The result is
- * the folders `sole` and `three` in test/releases/NAME/, with one compressed file for each file of a node.
+ * Writes data directories for later builds to open. The release script runs it in a checkout of the release. The result
+ * is the folders `sole` and `three`, with one compressed file for each file of a node.
  *
  * The directories have everything that the first release supported: queues of each kind, bindings, messages that are
- * ready, delayed, in flight or requeued, a checkpoint with a log after it, and a torn last write. This file is plain
- * JavaScript, since the release runs without the tools of the checkout.
+ * ready, delayed, in flight or requeued, a checkpoint with a log after it, and a torn last write.
  */
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import os from 'node:os'

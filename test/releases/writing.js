@@ -1,19 +1,16 @@
-/** What write.js and write-features.js share: the release that their arguments name, its nodes, and packing. */
+/** What write.js and write-features.js share: the build of this checkout, its nodes, and packing. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import path from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { gzipSync } from 'node:zlib'
 
-const [project, name] = process.argv.slice(2)
-if (name === undefined) throw new Error('usage: node SCRIPT PROJECT NAME')
-const { resolve } = createRequire(path.resolve(project, 'package.json'))
-const root = path.dirname(resolve('meshmq/package.json'))
+export const [target] = process.argv.slice(2)
+if (target === undefined) throw new Error('the argument must be the folder for the results')
+const root = path.resolve(import.meta.dirname, '../..')
 export const { connect, runLink } = await import(pathToFileURL(path.join(root, 'dist/client/index.js')).href)
-export const target = path.join(import.meta.dirname, name)
 
 const READY_LOOKS_MAX = 300
 

@@ -13,13 +13,14 @@ it('this build reports a later version than the last release', () => {
   expect(number!.localeCompare(NEWEST_RELEASE.version, 'en', { numeric: true }), packageVersion()).toBe(1)
 })
 
-it('the lock file and the commands of the manual have the version of this build', () => {
+it('the lock file, the chart and the commands of the manual have the version of this build', () => {
   const lock = JSON.parse(readText('package-lock.json'))
   const named = ['README.md', ...markdownIn('docs')].flatMap((page) =>
     [...readText(page).matchAll(/\bmeshmq(?:-client)?-(\d\S*)\.tgz/g)].map(([, version]) => version),
   )
   expect(named).not.toEqual([])
-  expect([...new Set([lock.version, lock.packages[''].version, ...named])]).toEqual([packageVersion()])
+  const chart = /^version: (.*)/m.exec(readText('deploy/helm/meshmq/Chart.yaml'))![1]
+  expect([...new Set([chart, lock.version, lock.packages[''].version, ...named])]).toEqual([packageVersion()])
 })
 
 it('each release in the changelog has its data in test/releases', () => {
