@@ -7,6 +7,7 @@ export const RELEASES = [
   { release: '56ef0fa7', version: '0.3.0', machineVersion: 5 },
   { release: 'b61466cc', version: '0.4.0', machineVersion: 6 },
   { release: '83b3fad7', version: '0.5.0', machineVersion: 7 },
+  { release: '60a3deff', version: '0.6.0', machineVersion: 8 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]
