@@ -1,13 +1,14 @@
 /** Builds what users download: both npm packages, the Helm chart, an SBOM, and their checksums. */
 import { createHash } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
-import { run } from './programs.ts'
+import { ReleaseError, run } from './programs.ts'
 
 interface Manifest {
   readonly dependencies: Record<string, string>
   readonly devDependencies: Record<string, string>
+  readonly peerDependencies: Record<string, string>
 }
 
 /** `checkout` must be installed and built. */
@@ -27,21 +28,25 @@ export function buildDownloads(checkout: string, version: string, target: string
   writeFileSync(path.join(target, 'SHA256SUMS'), checksums.join(''))
 }
 
-/** Some development dependencies are bundled into the package. Users run them, so the SBOM lists them as dependencies. */
+/**
+ * Lists the dependencies, and the development dependencies that are bundled into the package. It uses a manifest without
+ * the others, since `npm sbom --omit=dev` also omits each dependency that a development tool shares, such as msgpackr.
+ */
 function sbomOf(checkout: string): string {
-  const file = path.join(checkout, 'package.json')
-  const original = readFileSync(file, 'utf8')
-  const manifest = JSON.parse(original) as Manifest
-  for (const name of bundledOf(checkout, Object.keys(manifest.devDependencies))) {
-    manifest.dependencies[name] = manifest.devDependencies[name]!
-    delete manifest.devDependencies[name]
-  }
-  writeFileSync(file, JSON.stringify(manifest))
-  try {
-    return run(checkout, 'npm', 'sbom', '--sbom-format=cyclonedx', '--sbom-type=application', '--omit=dev')
-  } finally {
-    writeFileSync(file, original)
-  }
+  // npm names the application after its folder.
+  const folder = path.join(checkout, 'data/meshmq')
+  mkdirSync(folder, { recursive: true })
+  const manifest = JSON.parse(readFileSync(path.join(checkout, 'package.json'), 'utf8')) as Manifest
+  const { devDependencies, peerDependencies: _, ...rest } = manifest
+  for (const name of bundledOf(checkout, Object.keys(devDependencies))) rest.dependencies[name] = devDependencies[name]!
+  writeFileSync(path.join(folder, 'package.json'), JSON.stringify(rest))
+  copyFileSync(path.join(checkout, 'package-lock.json'), path.join(folder, 'package-lock.json'))
+  run(folder, 'npm', 'prune', '--package-lock-only', '--ignore-scripts')
+  const sbom = run(folder, 'npm', 'sbom', '--package-lock-only', '--sbom-format=cyclonedx', '--sbom-type=application')
+  const { components } = JSON.parse(sbom) as { components: { name: string }[] }
+  const missing = Object.keys(rest.dependencies).filter((name) => !components.some((each) => each.name === name))
+  if (missing.length > 0) throw new ReleaseError(`The SBOM lacks ${missing.join(', ')}.`)
+  return sbom
 }
 
 /** The packages that have a license notice in a bundle (scripts/bundle-notices.js), and the Lua interpreter. */
