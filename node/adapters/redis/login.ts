@@ -19,6 +19,8 @@ import type { Login } from '../shared/login.ts'
 /** The SDK's errors begin with the node's URL, which a client that has not logged in should not learn. */
 const URL_PREFIX = /^\w+:\/\/\S*: /
 const wrongPassword = new ErrorReply('WRONGPASS invalid username-password pair or user is disabled.')
+/** ioredis recognizes these words, and goes on without a login. */
+const noPassword = new ErrorReply('ERR AUTH <password> called without any password configured for the default user')
 /** The codes with which a login fails at a node that is stopping. */
 const STOPPING: readonly ErrorCode[] = ['Closed', 'Draining', 'Connection', 'SessionLost']
 /**
@@ -66,12 +68,21 @@ export class ConnectionLogin {
   }
 
   get isNeeded(): boolean {
-    return this.#raw === undefined && !(this.#isLoopback && this.#host.access.isOpen)
+    return this.#raw === undefined && !this.#isOpen
   }
 
-  /** Rejects with an error reply if the login fails. Any previous login then stays in effect. */
-  async authenticate(user: string, password: string, name: string): Promise<void> {
-    const attempt = this.#connect({ user, password, isAnonymous: false }, name, wrongPassword)
+  get #isOpen(): boolean {
+    return this.#isLoopback && this.#host.access.isOpen
+  }
+
+  /**
+   * Rejects with an error reply if the login fails. Any previous login then stays in effect. Where no login is needed,
+   * the user `default` may give any password, as in Redis.
+   */
+  async authenticate(named: string | undefined, password: string, name: string): Promise<void> {
+    if (named === undefined && this.#isOpen) throw noPassword
+    const user = named ?? 'default'
+    const attempt = this.#connect({ user, password, isAnonymous: user === 'default' }, name, wrongPassword)
     this.#attempt = attempt.catch(() => {})
     await attempt
   }

@@ -41,6 +41,21 @@ it('Nothing works before a login, and a large request may follow one at once', a
   expect(await stranger.closed).toContain('invalid bulk length')
 })
 
+it('Where no login is needed, the user `default` may give any password, as in Redis', async () => {
+  const open = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const firstLine = async (at: LoopbackMesh, request: string) => {
+    const { socket, closed } = await socketAt(at)
+    socket.write(`${request}\r\nQUIT\r\n`)
+    return (await closed).split('\r\n')[0]
+  }
+  expect(await firstLine(open, 'AUTH default ""')).toBe('+OK')
+  expect(await firstLine(open, 'HELLO 3 AUTH default any')).toMatch(/^%/)
+  expect(await firstLine(open, 'AUTH ann ""')).toMatch(/^-WRONGPASS/)
+  expect(await firstLine(mesh(), 'AUTH default ""')).toMatch(/^-WRONGPASS/)
+  // A password without a user is an error, after which a client can go on.
+  expect(await firstLine(open, 'AUTH any')).toMatch(/^-ERR .*without any password configured for the default user/)
+})
+
 it('A user neither uses nor sees the keys of others, and a transaction with one is refused whole', async () => {
   await redisAt(mesh(), 'n1', { password: token }).pipeline().set('other.count', 'text').rpush('other.jobs', 'a').exec()
   const { redis } = await addUser('ann', { queues: ['ann.#'] }, password)

@@ -106,7 +106,7 @@ export const connectionCommands: Commands = {
     flags: ['no_auth', 'no_multi'],
     async run({ login, name }, args) {
       if (args.length > 3) throw syntaxError
-      await login.authenticate(args.length === 3 ? `${args[1]}` : 'default', `${args.at(-1)}`, `${name ?? ''}`)
+      await login.authenticate(args.length === 3 ? `${args[1]}` : undefined, `${args.at(-1)}`, `${name ?? ''}`)
       return OK
     },
   },

@@ -41,7 +41,7 @@ export interface SentinelClient {
   readonly writer: { version: 2 | 3 }
   name: Buffer | undefined
   /** Rejects with an error reply if the credentials are wrong. */
-  authenticate(user: string, password: string): Promise<void>
+  authenticate(user: string | undefined, password: string): Promise<void>
   /** Closes the connection after the current reply. */
   quit(): void
 }
@@ -221,7 +221,7 @@ const commands: Readonly<Record<string, readonly [arity: number, handle: Handler
     async (client, args) => {
       if (args.length > 3) throw syntaxError
       await requireMaster(client)
-      await client.authenticate(args.length === 3 ? `${args[1]}` : 'default', `${args.at(-1)}`)
+      await client.authenticate(args.length === 3 ? `${args[1]}` : undefined, `${args.at(-1)}`)
       return OK
     },
   ],

@@ -59,7 +59,7 @@ export class SentinelConnection implements SentinelClient {
   }
 
   /** Checks the credentials as the Redis port does. The session is closed at once, since no command needs it. */
-  async authenticate(user: string, password: string): Promise<void> {
+  async authenticate(user: string | undefined, password: string): Promise<void> {
     const login = new ConnectionLogin(this.services.host, this.#socket, () => this.quit())
     await login.authenticate(user, password, 'sentinel').finally(() => void login.dispose())
   }
