@@ -130,7 +130,7 @@ export class ClientSession {
     this.#audit ??= new SessionAudit(
       this.socket.address,
       () => clock.now(),
-      (line) => logAudit(logger, { by: this.user.name || this.user.kind, ...line }),
+      (line, level) => logAudit(logger, { by: this.user.name || this.user.kind, ...line }, level),
     )
     return this.#audit
   }

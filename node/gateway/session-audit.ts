@@ -3,7 +3,7 @@
  * before they become commands.
  */
 import { limits } from '../../wire/limits.ts'
-import { type AdapterCall, type AuditEntry, LineLimit } from '../logging/audit.ts'
+import { type AdapterCall, type AuditEntry, type AuditLevel, LineLimit } from '../logging/audit.ts'
 import type { Effect } from '../machine/index.ts'
 
 /**
@@ -24,7 +24,7 @@ type Audited = Extract<Effect, { type: 'audited' }>
 
 export class SessionAudit {
   readonly #address: string | undefined
-  readonly #write: (line: Line) => void
+  readonly #write: (line: Line, level?: AuditLevel) => void
   readonly #limits: Readonly<Record<'rejection' | 'frequent' | 'routine', LineLimit>>
   readonly #loggedRoutines = new Set<string>()
   /**
@@ -33,7 +33,7 @@ export class SessionAudit {
    */
   readonly #calls = new Map<AdapterCall, boolean>()
 
-  constructor(address: string | undefined, now: () => number, write: (line: Line) => void) {
+  constructor(address: string | undefined, now: () => number, write: (line: Line, level?: AuditLevel) => void) {
     this.#address = address
     this.#write = write
     this.#limits = {
@@ -74,6 +74,8 @@ export class SessionAudit {
     if (omission === undefined) return
     if (this.#loggedRoutines.size >= ROUTINE_CALLS_MAX) this.#loggedRoutines.clear()
     if (key !== undefined) this.#loggedRoutines.add(key)
-    this.#write({ ...line, ...omission })
+    // An operator's reset of Kafka offsets counts as routine too, since it looks like a consumer's commit.
+    const isOrdinary = limit === 'routine' && line.result === 'done' && line.action !== 'seekGroup'
+    this.#write({ ...line, ...omission }, isOrdinary ? 'info' : 'warn')
   }
 }

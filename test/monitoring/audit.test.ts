@@ -204,6 +204,7 @@ describe('commits from outside a Kafka group', () => {
     }
     for (const line of auditLines) {
       expect(line).toMatchObject({ by: 'owner', from: '127.0.0.1', action: 'seekGroup', subject: name, result: 'done' })
+      expect(line.level).toBe('warn')
     }
     return auditLines.map(({ detail }) => `${detail}`.replace(`stream '${name}', `, ''))
   }
@@ -227,6 +228,18 @@ describe('commits from outside a Kafka group', () => {
   })
 })
 
+it.each([
+  ['owner', 'LREM NAME 0 job', 'queue', 'info'],
+  ['owner', 'XADD NAME MAXLEN 1 * n 1', 'stream', 'info'],
+  ['owner', 'EXPIRE NAME 100', 'list', 'info'],
+  ['owner', 'EXPIRE NAME 0', 'list', 'warn'],
+  ['owner', 'DEL NAME', 'list', 'warn'],
+  ['stranger', 'LREM NAME 0 job', 'queue', 'warn'],
+] as const)('the line for the %s with %s on a %s has the level %s', async (user, command, setUp, level) => {
+  await linesOf(user, setUp, redis(command, setUp, '')[3])
+  expect(auditLines).toMatchObject([{ level }])
+})
+
 describe('the end of a TTL', () => {
   it.each([
     ['list', 'purgeQueue'],
@@ -238,15 +251,15 @@ describe('the end of a TTL', () => {
     await scene.redis().pipeline().pexpire(value.name, 1).pexpire(scene.name, 2).exec()
     await eventually(() => auditLines.length > 1)
     expect(auditLines).toMatchObject([
-      { by: 'owner', action: 'expire' },
-      { by: 'the cluster', action, subject: scene.name, detail: 'its TTL has ended', result: 'done' },
+      { by: 'owner', action: 'expire', level: 'info' },
+      { by: 'the cluster', action, subject: scene.name, detail: 'its TTL has ended', result: 'done', level: 'info' },
     ])
   })
 
   it('of many lists has limited lines, and hides no stream', () => {
     const [lines, clock] = [[] as unknown[], { ms: 0 }]
     const ignore = () => {}
-    const logger = { debug: ignore, info: ignore, error: ignore, warn: (_: string, line?: object) => lines.push(line) }
+    const logger = { debug: ignore, warn: ignore, error: ignore, info: (_: string, line?: object) => lines.push(line) }
     const log = new ExpiryLog(logger, () => clock.ms)
     for (let i = 0; i < 200; i++) log.add('list', `reply-${i}`)
     log.add('stream', 'orders')
@@ -259,7 +272,7 @@ describe('the end of a TTL', () => {
 describe('a session', () => {
   function session() {
     const [lines, clock] = [[] as object[], { ms: 0 }]
-    return { lines, clock, audit: new SessionAudit(undefined, () => clock.ms, lines.push.bind(lines)) }
+    return { lines, clock, audit: new SessionAudit(undefined, () => clock.ms, (line) => lines.push(line)) }
   }
   const to = { session: 1, node: 'n1', bootId: 1, epoch: 1 }
   const purge = (subject: string) => ({ type: 'audited', to, user: 'ann', action: 'purgeQueue', subject }) as const
