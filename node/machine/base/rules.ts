@@ -432,6 +432,8 @@ const firstVersions = {
    * frame. That matches its order key, which sorts after the frame's other messages.
    */
   ordersRefusedPublishes: 5,
+  /** Exchanges route a dead letter also by the headers `x-first-death-*` and `x-last-death-*`. */
+  routesByDeathHeaders: 9,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -6,8 +6,10 @@
  * return to a queue that it has left only if it was rejected or moved in between.
  */
 
+import { amqpDeathReasons, deathHeadersOf } from '../../../wire/frames/death-headers.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { isObject, parseJson } from '../../../wire/guards.ts'
 import { headersTextIn } from '../../../wire/message/header-reader.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import {
@@ -184,7 +186,9 @@ export function deadLetterRoute(
 ): { readonly queues: readonly Queue[] | undefined; readonly streams?: readonly Stream[]; readonly cost: number } {
   const { deaths, sent, transfer } = metadata
   const { exchange, keys } = asExchangeDestination(deaths[0]!.to!)
-  const headers = sent && destinedExchange(sent)?.headers
+  const published = sent && destinedExchange(sent)?.headers
+  const addsHeaders = state.rules.routesByDeathHeaders && state.exchanges.useHeaders
+  const headers = addsHeaders ? withDeathHeaders(state, exchange, published, metadata) : published
   const reached = new Set<QueueExchange>()
   const found = routeExchange(state, exchange, keys, headers ?? NO_HEADERS, reached)
   const mayReachStreams = !('code' in found) && found.reachesTopics && state.streamBindings.size > 0
@@ -200,7 +204,7 @@ export function deadLetterRoute(
   )
     return { queues: undefined, cost }
   const streams = streamsForDeadLetter(state, route.streams ?? [], metadata)
-  if (headers === undefined && route.usesHeaders && route.queues.length === 0)
+  if (published === undefined && route.usesHeaders && route.queues.length === 0)
     return { queues: undefined, streams, cost }
   const passed = queuesPassed(metadata) ?? queuesSinceRejection(deaths)
   const plain = route.queues.filter(({ group }) => group === undefined)
@@ -212,6 +216,29 @@ export function deadLetterRoute(
     transfer !== undefined &&
     (multipliesTooOften(transfer, queues.length) || (leadsBack && feedEachOther(state, queues)))
   return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(metadata)) ? undefined : queues, streams, cost }
+}
+
+/**
+ * Adds the headers that describe the message's first and last dead-lettering, as an AMQP consumer in the exchange's
+ * virtual host would see them. A dead letter that a client has republished keeps the first ones that it came with.
+ */
+function withDeathHeaders(
+  state: State,
+  exchange: string,
+  published: string | undefined,
+  { deaths, sent }: MessageMetadata,
+): string {
+  const host = Namespace.of(exchange, state.exchanges.virtualHosts)
+  const described = ({ queue, reason, from = sent }: DeadLetterRecord) => ({
+    exchange: from && host.localExchange(asExchangeDestination(from).exchange),
+    queue: host.localName(queue),
+    reason: amqpDeathReasons[reason],
+  })
+  const parsed = parseJson(published ?? NO_HEADERS)
+  const own = isObject(parsed) ? parsed : {}
+  const oldest = deaths.find(({ isFirst }) => isFirst) ?? deaths.at(-1)!
+  const first = 'x-first-death-reason' in own ? {} : deathHeadersOf('first', described(oldest))
+  return JSON.stringify({ ...own, ...first, ...deathHeadersOf('last', described(deaths[0]!)) })
 }
 
 /**

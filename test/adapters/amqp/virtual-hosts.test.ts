@@ -1,6 +1,7 @@
 /** Virtual hosts, as AMQP clients and operators see them. */
 import { once } from 'node:events'
 import { expect, it } from 'vitest'
+import { eventually } from '../../support/eventually.ts'
 import { bodiesOf, connect, fill, nextOf, openChannel, rejectionOf, sdk } from './rabbit.ts'
 
 let hosts = 0
@@ -76,6 +77,30 @@ it.each(['AMQP', 'the SDK'])('a dead letter from %s keeps its key, and its histo
     { queue: 'wait', exchange: 'retry', 'routing-keys': ['work'] },
     { queue: 'work', exchange: '', 'routing-keys': ['work'] },
   ])
+})
+
+it.each([
+  ['its own', {}, { exchange: '', queue: 'work #1', reason: 'rejected' }],
+  ['republished', { 'x-first-death-reason': 'maxlen', 'x-first-death-queue': 'a' }, { queue: 'a', reason: 'maxlen' }],
+])('a headers exchange routes by the death headers that a consumer gets, with %s first ones', async (_, own, first) => {
+  const channel = await openChannel(await newHost())
+  const named = (which: string, death: object) => Object.entries(death).map(([k, v]) => [`x-${which}-death-${k}`, v])
+  const last = { exchange: 'retry', queue: 'wait', reason: 'expired' }
+  const headers = Object.fromEntries([...named('first', first), ...named('last', last)])
+  await channel.assertExchange('retry', 'fanout')
+  await channel.assertExchange('sorted', 'headers', { alternateExchange: 'amq.fanout' })
+  await channel.assertQueue('work #1', { deadLetterExchange: 'retry' })
+  await channel.assertQueue('wait', { messageTtl: 0, deadLetterExchange: 'sorted' })
+  for (const queue of ['matched', 'unmatched']) await channel.assertQueue(queue)
+  await channel.bindQueue('wait', 'retry', '')
+  await channel.bindQueue('matched', 'sorted', '', { 'x-match': 'all-with-x', ...headers })
+  await channel.bindQueue('unmatched', 'amq.fanout', '')
+  channel.sendToQueue('work #1', Buffer.from('job'), { headers: own })
+  channel.reject(await nextOf(channel, 'work #1'), false)
+  const count = async (queue: string) => (await channel.checkQueue(queue)).messageCount
+  await eventually(async () => (await count('matched')) + (await count('unmatched')) > 0)
+  expect(await count('unmatched')).toBe(0)
+  expect((await nextOf(channel, 'matched')).properties.headers).toMatchObject(headers)
 })
 
 it('amq.rabbitmq.reply-to can be declared, and an SDK client replies into the virtual host', async () => {

@@ -124,9 +124,10 @@ function published(
   if (!keys) return { queues: common }
   const exchange = 'topic' in route ? 'amq.topic' : route.exchange
   const to = 'topic' in route ? route.topic : exchangeDestination({ exchange, keys })
-  const headers = sent && destinedExchange(sent)?.headers
+  const own = sent && destinedExchange(sent)?.headers
+  const headers = model.machineVersion >= 9 ? withDeathHeaders(model, exchange, own, message, reason) : own
   const reached = queuesReached(model, { exchange, keys, headers })
-  const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
+  const isUnknown = own === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
   const isGuarded = model.machineVersion >= 5 && model.users.length > 0
   if (isGuarded && carriesUnauthorizedKey(model, { exchange, keys, headers })) return { queues: common, to }
   const isDeclared = model.settingOf(queue, 'deadLetter') === queue.settings.deadLetter
@@ -156,6 +157,26 @@ function published(
     return reason !== 'rejected' && round.length > 0 && round.every((each) => each.reason !== 'rejected')
   }
   return { queues: reached.filter((each) => !isCycle(each)), to }
+}
+
+function withDeathHeaders(
+  model: ModelState,
+  exchange: string,
+  own = '{}',
+  message: Dying,
+  reason: DeathReason,
+): string {
+  const all = withDeath(message.deaths, { queue: message.queue.name, reason, attempts: 0, wallMs: 0, count: 1 })
+  const headers = JSON.parse(own)
+  for (const [which, death] of Object.entries({ first: all.find(({ isFirst }) => isFirst)!, last: all[0]! })) {
+    const way = death.from ?? message.sent
+    const source = way && (destinedExchange(way)?.exchange ?? (destinedQueue(way) === undefined ? 'amq.topic' : ''))
+    headers[`x-${which}-death-exchange`] = source && localName(model, exchange, source).replace(/^amq\.default$/, '')
+    headers[`x-${which}-death-queue`] = localName(model, exchange, death.queue)
+    headers[`x-${which}-death-reason`] =
+      { failed: 'delivery_limit', length: 'maxlen' }[death.reason as string] ?? death.reason
+  }
+  return JSON.stringify(headers)
 }
 
 /** The keys of the destination `last`. Those of the exchange '' are full names, and others are not. */

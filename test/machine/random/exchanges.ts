@@ -28,7 +28,17 @@ const EXCHANGES = [
 const HOSTS = ['b', 'b', 'b', 'z', 'x', 'amq']
 const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z', 'c', 's']
 const WEIGHTS = ['1', '2', '10', '0']
-const ARGUMENTS = [{ a: 1 }, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }].map(headersText)
+const ARGUMENTS = [
+  { a: 1 },
+  { 'x-match': 'any', a: 1, b: null },
+  { a: 1, b: 2 },
+  {
+    'x-match': 'any-with-x',
+    'x-first-death-reason': 'rejected',
+    'x-last-death-exchange': '',
+    'x-last-death-queue': 'c',
+  },
+].map(headersText)
 const HEADERS = [{ a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }].map(headersText)
 const PROTOCOLS = settingValues.protocol
 

@@ -9,9 +9,9 @@ import { deliveriesOf, messagesOf } from '../support/world.ts'
 
 const DEAD_LETTERS = 'meshmq.dead-letters'
 
-function scene() {
+function scene(version = MACHINE_VERSION) {
   const world = new MirroredWorld()
-  world.raise(MACHINE_VERSION)
+  world.raise(version)
   const client = world.open()
   const consumers = new Map<string, number>()
   const take = (queue: string) => {
@@ -63,8 +63,8 @@ describe('An exchange for dead letters', () => {
   })
 
   describe('of the type headers', () => {
-    function headersScene() {
-      const it = scene()
+    function headersScene(version?: number) {
+      const it = scene(version)
       for (const queue of ['reports', 'images']) it.configure(queue)
       const declare = () => it.client.control({ type: 'declareExchange', exchange: 'failed', kind: 'headers' })
       const bind = (queue: string, format: string) => {
@@ -102,6 +102,27 @@ describe('An exchange for dead letters', () => {
       reject('jobs')
       world.advance(100)
       expect(ready('images', DEAD_LETTERS)).toEqual([1, 0])
+    })
+
+    it.each([
+      [8, [0, 0]],
+      [9, [1, 1]],
+    ])('matches the first and the last reason in machine version %i as %j', (version, expected) => {
+      const { world, client, configure, declare, publish, reject, ready } = headersScene(version)
+      declare()
+      for (const [queue, wanted] of Object.entries({
+        reports: { 'x-first-death-reason': 'rejected', format: 'png' },
+        images: { 'x-last-death-reason': 'expired' },
+      })) {
+        const values = headersText({ 'x-match': 'all-with-x', ...wanted })
+        client.control({ type: 'bindExchange', exchange: 'failed', queue, key: '', arguments: values })
+      }
+      configure('jobs', { deadLetter: { exchange: '', key: 'pause' } })
+      configure('pause', { deadLetter: { exchange: 'failed' }, ttlMs: 100 })
+      publish('jobs', 'png')
+      reject('jobs')
+      world.advance(100)
+      expect(ready('reports', 'images')).toEqual(expected)
     })
 
     it('loses no message that came before there was such an exchange', () => {

@@ -1,17 +1,11 @@
 /** Builds the header `x-death`, a message's dead-letter history, in RabbitMQ's format. */
 
-import type { DeadLetterNotice, DeathReason } from '../../../../wire/frames/deliver.ts'
+import { amqpDeathReasons, deathHeadersOf } from '../../../../wire/frames/death-headers.ts'
+import type { DeadLetterNotice } from '../../../../wire/frames/deliver.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { editHeaders, editProperties, readProperties } from '../codec/properties.ts'
 import type { Table, Value } from '../codec/types.ts'
 import { keysOfList, valueOfKey } from './routing-keys.ts'
-
-const reasons: Readonly<Record<DeathReason, string>> = {
-  rejected: 'rejected',
-  failed: 'delivery_limit',
-  expired: 'expired',
-  length: 'maxlen',
-}
 
 /**
  * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the
@@ -60,7 +54,7 @@ function rowOf(
     count: BigInt(count),
     exchange: host.localExchange(source),
     queue: host.localName(queue),
-    reason: reasons[reason],
+    reason: amqpDeathReasons[reason],
     'routing-keys': [source === '' ? host.localName(topic) : topic, ...(isFirst ? keys : [])].map(valueOfKey),
     time: new Date(firstWallMs ?? wallMs),
     ...(isFirst && expiration !== undefined && { 'original-expiration': expiration }),
@@ -75,14 +69,6 @@ function isSame(row: Table, other: Table): boolean {
 
 function countOf({ count }: Table): bigint {
   return typeof count === 'bigint' || Number.isSafeInteger(count) ? BigInt(count as number | bigint) : 0n
-}
-
-function deathHeadersOf(which: 'first' | 'last', { exchange, queue, reason }: Table): Table {
-  return {
-    [`x-${which}-death-exchange`]: exchange!,
-    [`x-${which}-death-queue`]: queue!,
-    [`x-${which}-death-reason`]: reason!,
-  }
 }
 
 function isTable(value: Value): value is Table {
