@@ -47,7 +47,8 @@ import { RedisGroupTotals } from './redis/state/group.ts'
 import { groupsOf, groupTotalsOf } from './redis/state/redis.ts'
 import { deleteOrChangeVisibility, receiveMessage } from './sqs/commands.ts'
 import type { ApplyContext, TimerRules } from './state/apply-context.ts'
-import { State } from './state/state.ts'
+import { recordCreation } from './state/record-creation.ts'
+import { State, Stream } from './state/state.ts'
 
 // Re-exports for the core: the protocols' frame handlers, the hooks that machine.ts and apply/ call, and read access.
 export { applyProduce } from './kafka/produce.ts'
@@ -150,7 +151,10 @@ export function createState(): State {
       producers: (user) => kafka.producers.rowsByUser.of(user),
     },
     nameConflict: residentNameConflict,
-    afterCreation: markSharedName,
+    afterCreation(state, created) {
+      markSharedName(state, created)
+      if (created instanceof Stream) recordCreation(state, created.name)
+    },
     beforeDeletion(state, stream) {
       forgetOffsetsOf(state, stream)
       for (const group of groupsOf(stream).values()) redis.count(group, -1)

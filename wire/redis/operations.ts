@@ -214,6 +214,8 @@ export function deletesKey(operation: Operation): boolean {
 export interface Condition {
   readonly name: string
   readonly version?: string | undefined
+  /** The log index at which WATCH found the key missing. No later entry may have created it. Since machine version 9. */
+  readonly missingAt?: number | undefined
   readonly kinds?: readonly KeyKind[] | undefined
   /** The condition holds only if these elements are still in the list, and are not in flight to a consumer. */
   readonly messages?: readonly MessageHandle[] | undefined

@@ -347,6 +347,10 @@ const firstVersions = {
   looksAhead: 8,
   /** The error of a Redis command for a limit or a difference from Redis begins with REFUSED, and no longer with ERR. */
   marksRefusals: 8,
+  /** The creations of Redis keys are recorded, so that WATCH notices a key that was created and deleted again. */
+  recordsKeyCreations: 9,
+  /** A Redis transaction may have `transactionCommandsMax` commands on resident keys, and `watchedKeysMax` watched keys. */
+  allowsLargeTransactions: 9,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */
   allowsLargeMemberData: 6,
   limitsTransactionPartitions: 6,

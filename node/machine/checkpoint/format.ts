@@ -175,6 +175,8 @@ export const Section = {
   overruns: 167,
   pushCredits: 168,
   requeuedBytes: 169,
+  /** The recent creations of Redis keys, for WATCH. Since machine version 9. */
+  keyCreations: 159,
   /** The last section. It has the total numbers of chunks and of rows, so that the reader detects missing data. */
   end: 19,
 } as const

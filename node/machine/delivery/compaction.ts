@@ -19,6 +19,7 @@ import {
   TOMBSTONES_EXTRA,
 } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { recordCreation } from '../state/record-creation.ts'
 import type { State, Stream } from '../state/state.ts'
 import { countsByUse, ensureValueUsage, recountStore } from '../state/usage/streams.ts'
 import type { CompactedMessage, CompactedMessages, CompactedRow } from '../stream/compacted.ts'
@@ -67,11 +68,14 @@ export function putCompacted(
 ): void {
   const { keyWatcher, timeMs } = context.state
   const compacted = partition.compacted!
-  const previous = keyWatcher && compacted.directory && compacted.get(key)
-  if (previous !== undefined && isKey(previous)) {
+  const previous = compacted.directory && compacted.get(key)
+  const existed = previous !== undefined && isKey(previous)
+  const isMissing = compacted.directory !== undefined && (!existed || previous.expiresMs <= timeMs)
+  if (isMissing && value !== undefined && isKey(value)) recordCreation(context.state, key)
+  if (keyWatcher !== undefined && existed) {
     // An expired key may be written again before its timer has run.
-    if (previous.expiresMs <= timeMs) keyWatcher!.removed(key, 'expired')
-    else if (value === undefined || !isKey(value)) keyWatcher!.removed(key, 'del')
+    if (previous.expiresMs <= timeMs) keyWatcher.removed(key, 'expired')
+    else if (value === undefined || !isKey(value)) keyWatcher.removed(key, 'del')
   }
   // A *hidden* value is one that only Redis clients can read. If it replaces an ordinary value, other readers must see
   // the key as deleted, so write a tombstone first.

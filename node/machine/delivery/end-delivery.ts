@@ -18,6 +18,7 @@ import { hasParentOrCancelledJob, withholdFromRetry } from '../flows/returns.ts'
 import { finishDeliveredJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { countEndedUnderAlarm } from '../state/dispatch-policy.ts'
+import { recordIfFilled } from '../state/record-creation.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
@@ -286,6 +287,7 @@ function requeue(context: ApplyContext, queue: Queue, range: MessageRange, dueMs
   // A retry delay is cut short at the message's expiry, so that the message expires on time.
   const untilMs = dueMs === 0 ? 0 : Math.min(dueMs, expiresMs)
   queue.backlog.requeue(range, untilMs, isUndone)
+  if (untilMs === 0) recordIfFilled(context.state, queue, range.count)
   trackJobs(context.state, queue, range, untilMs > 0 ? 'delayed' : 'waiting', untilMs)
   if (untilMs > 0) timers.setNoLater(queue.release, untilMs)
   else timers.setNoLater(queue.expiry, queue.backlog.expiresMs)

@@ -8,6 +8,7 @@ import { freshMetadata, type MessageMetadata, withEnqueueTime, withTtl } from '.
 import { afterFirst, isAtFront, type MessageRange, partOf, withMetadata } from '../backlog/order-key.ts'
 import { POP_GRACE_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { recordIfFilled } from '../state/record-creation.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 import { noteSuccessor, trackJobs } from './job-tracking.ts'
@@ -76,6 +77,7 @@ function timedMetadata(
 export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {
   const { state } = context
   queue.published += count
+  recordIfFilled(state, queue, count)
   // A Redis list loses its TTL when it becomes empty, and a consumer of any protocol may have emptied it. So clear the
   // TTL if the queue was empty before these messages.
   if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.possiblePoison <= count)

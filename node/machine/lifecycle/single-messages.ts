@@ -3,6 +3,7 @@
  * an earlier query found it, so no queue is scanned here. If the message has moved since, it is found only where that
  * is cheap. Otherwise the client must look it up again.
  */
+
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { messageIn } from '../backlog/single-message.ts'
@@ -14,6 +15,7 @@ import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { finishJobs, trackJobs } from '../delivery/job-tracking.ts'
 import { afterChange, rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { recordIfFilled } from '../state/record-creation.ts'
 import { type Consumer, currentAttachment, type Queue } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
 
@@ -95,6 +97,7 @@ export function endRetryDelay(context: ApplyContext, queue: Queue, range: Messag
     expire(context, queue, range)
   } else {
     backlog.requeue(range)
+    recordIfFilled(context.state, queue, range.count)
     trackJobs(context.state, queue, range, 'waiting')
   }
 }

@@ -200,6 +200,11 @@ export const redisSections = {
       ),
     restore: ({ name, session, timeout }, { state }) => blockPop(state, session, [name], timeout),
   }),
+  keyCreations: table({
+    columns: { hash: integer, index: integer },
+    rows: ({ state }) => state.keyCreations.rows(),
+    restore: ({ hash, index }, { state }) => state.keyCreations.add(hash, index),
+  }),
 } satisfies Sections
 
 function inGroups<R>({ streams }: State, rowsOf: (group: RedisGroup, stream: Stream) => Found<R>): Found<R> {

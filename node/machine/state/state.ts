@@ -40,6 +40,7 @@ import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
 import { deniedFeed } from './denied-streams.ts'
 import { Exchanges } from './exchanges.ts'
+import { KeyCreations } from './key-creations.ts'
 import type { Consumer } from './objects/consumer.ts'
 import { type Due, timerFor, type Work } from './objects/due.ts'
 import type { Queue } from './objects/queue.ts'
@@ -172,6 +173,7 @@ export class State {
   /** The streams with `offload`, by id. Replicas may have them in different orders. */
   readonly offloadingStreams = new Map<number, Stream>()
   readonly blockedPops = new BlockedPops<Due>()
+  readonly keyCreations = new KeyCreations()
   /** A callback that gets the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
   /** Is told of expired and deleted Redis keys. It is not part of the state. */

@@ -13,7 +13,7 @@ import { call, multi, piece, script } from './resident/commands.ts'
 export const REDIS_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
   ...[Section.redisGroups, Section.readerConsumers, Section.pendingEntries],
-  ...[Section.keyStates, Section.blockedPops],
+  ...[Section.keyStates, Section.blockedPops, Section.keyCreations],
   ...[Section.scriptAndConversionValues, Section.scripts, Section.conversions, Section.scriptDigest],
 ]
 

@@ -18,6 +18,7 @@ import { type LogEntry, randomOf } from '../random/log.ts'
 import { type Applied, entriesOf } from '../support/beside-model.ts'
 import { encodeFrame, encodeFrameFor, type TestFrame } from '../support/frames.ts'
 import { pipelineFrame, pipelineResultOf, RandomRedisClient } from './client.ts'
+import { Watchers } from './watchers.ts'
 
 /** Draws further frames for the end of an entry. The first of them generates `id`. */
 export type MoreFrames = (machine: Machine, id: number) => TestFrame[]
@@ -34,6 +35,7 @@ export function withRandomPipelines(log: readonly LogEntry[], more?: MoreFrames)
   }
   const client = new RandomRedisClient(random, machine, names)
   const [entries, effects]: [Uint8Array[], Effect[][]] = [[], []]
+  const watchers = new Watchers(machine, Object.values(names).flat())
   let session = 0
   for (const entry of entriesOf(log, 1)) {
     const view = viewOf(entry)
@@ -43,6 +45,7 @@ export function withRandomPipelines(log: readonly LogEntry[], more?: MoreFrames)
     const known = machine.sessions.get(session)
     const transactions = [client.withIds(client.transaction()), client.transaction()]
     while (random.chance(0.5)) transactions.splice(random.oneOf(1, 2), 0, client.residentTransaction())
+    if (random.chance(0.3)) transactions.push({ ...transactions.pop()!, conditions: [watchers.draw(random)] })
     if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
     const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }
     const attempt = random.oneOf('short', 'short', 'short', 'long', 'reduced')
@@ -58,6 +61,7 @@ export function withRandomPipelines(log: readonly LogEntry[], more?: MoreFrames)
     entries.push(encodeEntry(readStamp(view), frames))
     effects.push(machine.apply(entries.length, 1, entries.at(-1)!))
     expectEqual(machine.inspect(brokenInvariants), [])
+    watchers.check()
     client.learn(effects.at(-1)!)
     for (const [i, results] of pipelineResultOf(effects.at(-1)!)?.results.entries() ?? [])
       client.note(transactions[i]!, results)

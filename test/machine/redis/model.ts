@@ -33,6 +33,8 @@ export type Expected = string | Record<string, unknown>
 
 export class RedisModel {
   readonly keys = new Map<string, Key>()
+  /** The keys that have not existed since the last `watch`. */
+  readonly stillMissing = new Set<string>()
   #nowMs = 0
   #wallMs = 0
 
@@ -40,6 +42,10 @@ export class RedisModel {
     this.#nowMs = nowMs
     this.#wallMs = wallMs
     for (const [name, key] of this.keys) if ((key.untilMs ?? Infinity) <= nowMs) this.keys.delete(name)
+  }
+
+  watch(name: string): void {
+    if (!this.keys.has(name)) this.stillMissing.add(name)
   }
 
   nextAt(name: string, end: ListEnd): string | undefined {
@@ -50,6 +56,7 @@ export class RedisModel {
   apply(operation: Operation, messages: string[]): Expected {
     const expected = this.#apply(operation, messages)
     for (const [name, key] of this.keys) if (key.kind === 'list' && key.messages.length === 0) this.keys.delete(name)
+    for (const name of this.keys.keys()) this.stillMissing.delete(name)
     return expected
   }
 

@@ -58,7 +58,17 @@ it('Operations give the results of the model, through checkpoints, seals and com
     const [client, moves] = [new RandomRedisClient(random, machine, NAMES), new Moves()]
     const offload = random.chance(0.5) || undefined
     if (offload) sender.control({ type: 'setBucket', url: 's3://one' })
+    const watched = new Map<string, number>()
     for (let step = 0; step < 120; step++) {
+      for (const [name, missingAt] of watched) {
+        const transaction = { operations: [], conditions: [{ name, version: '', missingAt }] }
+        const passes = machine.redis.read(sender.session, [transaction], machine.wallMs)!.stop === undefined
+        expectEqual([name, passes], [name, model.stillMissing.has(name)])
+        if (!passes && !model.keys.has(name)) seen.add('created and deleted')
+      }
+      const name = random.pick(Object.values(NAMES).flat())
+      model.watch(name)
+      if (!model.keys.has(name)) watched.set(name, machine.appliedIndex)
       if (model.keys.get('s')?.kind === 'stream' && random.chance(0.3)) {
         const settings = { retention: {}, segmentBytes: limits.segmentBytesMin, ...(offload && { offload }) }
         sender.control({ type: 'declareStream', stream: 's', ...settings })
@@ -116,7 +126,7 @@ it('Operations give the results of the model, through checkpoints, seals and com
   if (!hasAllRuns) return
   const sealed = ['range', 'take', 'retake', 'claim', 'claimIdle'].map((type) => `${type} from a segment`)
   const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
-  const others = ['remove', 'erase', 'trim', 'expire', 'nextAt holds', 'nextAt fails']
+  const others = ['remove', 'erase', 'trim', 'expire', 'nextAt holds', 'nextAt fails', 'created and deleted']
   expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, ...others]))
 })
 

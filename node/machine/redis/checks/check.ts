@@ -29,7 +29,10 @@ export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | 
   return needs.length > 0 ? { needs } : undefined
 }
 
-function holds(scope: ReadScope, { name, version, kinds, messages = [], nextAt }: Condition): boolean {
+function holds(scope: ReadScope, condition: Condition): boolean {
+  const { name, version, missingAt, kinds, messages = [], nextAt } = condition
+  // Earlier machine versions record no creations, and so ignore this field, whatever it holds.
+  if (typeof missingAt === 'number' && scope.state.keyCreations.mayHaveCreated(name, missingAt)) return false
   const key = describe(scope, name)
   if ((version ?? key.version) !== key.version || kinds?.includes(key.kind) === false) return false
   if (nextAt !== undefined && scope.state.rules.usesBothListEnds) {

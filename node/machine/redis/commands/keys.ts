@@ -2,6 +2,7 @@
  * Determines the kind, length and version of a Redis key (wire/redis/operations.ts), and defines the scopes in which
  * operations run.
  */
+
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Failure, KeyDescription } from '../../../../wire/redis/results.ts'
@@ -11,6 +12,7 @@ import { clearKeyTtl } from '../../delivery/transient.ts'
 import { isIdleList } from '../../lifecycle/queues.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { recordCreation } from '../../state/record-creation.ts'
 import { type Queue, type Session, type State, type Stream, settingOf } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
@@ -49,7 +51,9 @@ export function isSharedName(state: State, name: string): boolean {
 /** Call it after a Redis write to a queue or stream, so that a former value of the same name no longer hides it. */
 export function endSharedName(state: State, name: string): void {
   const key = existingKeyState(objectAt(state, name))
-  if (key !== undefined) key.sharesName = false
+  if (!key?.sharesName) return
+  key.sharesName = false
+  recordCreation(state, name)
 }
 
 export function kindOf(state: State, name: string): KeyKind {

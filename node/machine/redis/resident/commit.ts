@@ -1,7 +1,9 @@
 /** Writes the changes of a transaction to the state, if there is room for them. */
+
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { recordCreation } from '../../state/record-creation.ts'
 import { ensureStore, writeValue } from '../commands/values.ts'
 import { putResident } from '../directory.ts'
 import { CommitExceptions } from '../frameworks/index.ts'
@@ -59,6 +61,8 @@ export class Commit extends NetChange {
     this.#exceptions.account(context)
     for (const draft of this.drafts) {
       const { name, row, value, logged, expiresMs, wasList } = draft
+      // The transaction has created the key and deleted it again, so the store will never have it.
+      if ((row ?? value ?? logged) === undefined) recordCreation(state, name)
       if (value !== undefined) {
         putResident(context, name, value, expiresMs, this.ownerOf(draft))
         const shadowed = objectAt(state, name)

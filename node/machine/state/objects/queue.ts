@@ -24,6 +24,8 @@ export interface RedisKey {
    * kept longer once it is empty, because the client may push the message back.
    */
   readonly wasPopAMove: boolean
+  /** Whether a Redis value with the same name hides the queue or stream. */
+  readonly sharesName: boolean
   /**
    * After an XADD, the stream counts as used by Redis until this machine time. Changes that would make the stream
    * unusable for Redis are refused until then.

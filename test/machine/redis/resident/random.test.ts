@@ -8,6 +8,7 @@ import type { State } from '../../../../node/machine/state/state.ts'
 import { expectEqual } from '../../../support/equal.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'
+import { Watchers } from '../watchers.ts'
 import { residentScene } from './scene.ts'
 import { NAMES, randomTraffic } from './traffic.ts'
 
@@ -20,7 +21,7 @@ function rowsOf(state: State): unknown[] {
 
 it('A restart after each entry changes nothing, and neither does a read or a refused transaction', () => {
   const missing = new Set([
-    ...['applied', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
+    ...['applied', 'unmet', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
     ...['object to list', 'object to stream', 'logged to resident', 'overrun', 'credit', 'requeue'],
     ...['long', 'long applied', 'long LimitExceeded', 'reduced applied'],
   ])
@@ -29,6 +30,7 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
     const { machine } = scene
     const { senders, disturb, draw } = randomTraffic(random, scene)
     const forms = () => Object.values(NAMES).flatMap((names) => names.map((name) => machine.redis.formOf(name)))
+    const watchers = new Watchers(machine, Object.values(NAMES).flat())
     for (let step = 0; step < 100; step++) {
       disturb(step, () => {
         const kept = machine.inspect(frameworksOf)
@@ -36,7 +38,10 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
         if (kept.pushCredits.size > 0) missing.delete('credit')
         if (kept.overruns.size > 0) missing.delete('overrun')
       })
-      const transaction = draw()
+      watchers.check()
+      const drawn = draw()
+      const isWatched = (drawn.commands !== undefined || drawn.contents === undefined) && random.chance(0.1)
+      const transaction = isWatched ? { ...drawn, conditions: [watchers.draw(random)] } : drawn
       const [rows, formsBefore] = [machine.inspect(rowsOf), forms()]
       // The twin of the world does not run this read.
       machine.redis.read(scene.client.session, [transaction], machine.wallMs)
@@ -44,6 +49,7 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
       if (random.chance(0.05)) scene.setLimit('redisScriptUnits', random.oneOf(500, 2_000, 1e9, 1e9))
       const attempt = random.oneOf('short', 'short', 'short', 'long', 'reduced')
       const { stop, commands } = random.pick(senders).pipelineAs(attempt, transaction)
+      watchers.check()
       const refusal = stop ?? commands?.[0]?.rejection
       if (refusal !== undefined) expectEqual(machine.inspect(rowsOf), rows)
       const outcome = refusal === undefined ? 'applied' : 'code' in refusal ? refusal.code : Object.keys(refusal)[0]!
