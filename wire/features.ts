@@ -94,4 +94,7 @@ export const featureVersions = {
   linkAttributes: 7,
   /** Denying a stream, queue or key also denies other objects that hold its messages. */
   deniedSources: 7,
+
+  /** `transactionCommandsMax` and `watchedKeysMax`. */
+  largeRedisTransactions: 9,
 } as const satisfies Record<string, number>

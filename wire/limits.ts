@@ -203,7 +203,7 @@ export const limits = {
   openBatchesMax: 100_000,
   abortedBatchesMax: 1_000_000,
   /** The most broadcast listeners at one node, and the most distinct patterns among them. */
-  broadcastListenersMax: 100_000,
+  broadcastListenersMax: 250_000,
   broadcastPatternsMax: 1_024,
   /** The size limit of one Redis Pub/Sub message, bytes. Since machine version 7. */
   pubSubBytesMax: 16 * 1024 * 1024,
@@ -213,6 +213,13 @@ export const limits = {
   pendingEntriesMax: 1_000_000,
   /** The most gaps that deleted messages may leave within streams. Adjacent gaps count as one. */
   deletedSpansMax: 100_000,
+  /**
+   * The most commands on in-memory keys in one Redis transaction, their most arguments together, and the most keys that
+   * it watches. Since machine version 9.
+   */
+  transactionCommandsMax: 500_000,
+  transactionArgumentsMax: 2_000_000,
+  watchedKeysMax: 100_000,
   /** The most lists and streams that one Redis transaction may create. */
   createdKeysMax: 2_048,
   /** The maximum number of messages that one Redis operation returns, and the approximate maximum of their bytes. */

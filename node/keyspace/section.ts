@@ -19,8 +19,12 @@ import { encode } from '../../wire/values/msgpack.ts'
 import { bytesOfLatin1, latin1Of } from './base/bytes.ts'
 import { DATABASES } from './base/names.ts'
 
-/** The most strings in a section, which bounds the work of decoding it. A client's largest transaction has fewer. */
-const STRINGS_MAX = 1_100_000
+/**
+ * The most commands of a transaction, and the most strings in a section, which bounds the work of decoding it. A client's
+ * largest transaction has fewer strings. The small limits are those before machine version 9.
+ */
+const SMALL = { commandsMax: limits.batchMessagesMax, stringsMax: 1_100_000 }
+const LARGE = { commandsMax: limits.transactionCommandsMax, stringsMax: limits.transactionArgumentsMax + 100_000 }
 const MALFORMED = Symbol('malformed')
 
 export interface SectionTransaction {
@@ -60,8 +64,8 @@ function strings(all: readonly string[]): string {
 }
 
 /** Decodes the Redis transactions of a pipeline frame's section. Returns undefined if the section is malformed. */
-export function decodeSection(section: Uint8Array): SectionTransaction[] | undefined {
-  const reader = new SectionReader(section)
+export function decodeSection(section: Uint8Array, mayBeLarge = false): SectionTransaction[] | undefined {
+  const reader = new SectionReader(section, mayBeLarge ? LARGE : SMALL)
   const transactions: SectionTransaction[] = []
   try {
     while (!reader.isAtEnd) if (transactions.push(reader.transaction()) > limits.batchMessagesMax) return undefined
@@ -74,10 +78,16 @@ export function decodeSection(section: Uint8Array): SectionTransaction[] | undef
 
 class SectionReader {
   readonly #bytes: Buffer
+  readonly #commandsMax: number
   #at = 2
-  #stringsLeft = STRINGS_MAX
+  #stringsLeft: number
 
-  constructor({ buffer, byteOffset, length }: Uint8Array) {
+  constructor(
+    { buffer, byteOffset, length }: Uint8Array,
+    { commandsMax, stringsMax }: Record<keyof typeof LARGE, number>,
+  ) {
+    this.#commandsMax = commandsMax
+    this.#stringsLeft = stringsMax
     this.#bytes = Buffer.from(buffer, byteOffset, length)
   }
 
@@ -88,7 +98,7 @@ class SectionReader {
   transaction(): SectionTransaction {
     const commands: RawCommand[] = []
     const contents: KeyContent[] = []
-    for (let left = this.#number(limits.batchMessagesMax); left > 0; left--) {
+    for (let left = this.#number(this.#commandsMax); left > 0; left--) {
       const bits = this.#number(2 * DATABASES - 1)
       const args = this.#strings()
       if (args.length === 0) throw MALFORMED

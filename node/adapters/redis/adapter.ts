@@ -14,6 +14,7 @@ import { LongAttempts } from './execution/long-attempts.ts'
 import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
+import { heldBudgetOf } from './held-memory.ts'
 import type { RedisOptions } from './options.ts'
 import { KeyEvents } from './pubsub/key-events.ts'
 import { encodeRejection } from './rejection.ts'
@@ -37,6 +38,7 @@ export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler 
     commands,
     connections,
     queueMemory: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
+    heldBudget: heldBudgetOf(host.config),
     startedMs: Date.now(),
     stopping: stop.signal,
     statistics: new Statistics(),

@@ -1,8 +1,10 @@
 /** Describes connections for CLIENT INFO and CLIENT LIST. Each node describes its own (ADR 57). */
+
 import { systemClock } from '../../base/clock.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import { formatHostPort } from '../../config/address.ts'
 import type { Connection } from './command.ts'
+import { heldBytesOf } from './held-memory.ts'
 
 /** The maximum size of one node's CLIENT LIST output, which must fit into one message to a peer. */
 const LIST_BYTES_MAX = 16 * 1024 * 1024
@@ -46,7 +48,7 @@ export function describeClient(connection: Connection): string {
     obl: 0,
     oll: 0,
     omem: socket.writableLength,
-    'tot-mem': socket.readableLength + (queued?.bytes ?? 0) + socket.writableLength,
+    'tot-mem': socket.readableLength + heldBytesOf(connection) + socket.writableLength,
     cmd: details.command?.toLowerCase() ?? 'NULL',
     user: (userOf(connection) || 'default').replace(/[^!-~]/g, '?'),
     resp: connection.version,

@@ -20,6 +20,7 @@ import type { ConnectionLogin } from './login.ts'
 import type { KeyEvents } from './pubsub/key-events.ts'
 import type { Subscriptions } from './pubsub/subscriptions.ts'
 import type { Statistics } from './statistics.ts'
+import type { WatchedKeys } from './watched-keys.ts'
 
 /** What all connections of a node share. */
 export interface Services {
@@ -31,6 +32,8 @@ export interface Services {
   readonly connections: { readonly size: number }
   /** Bounds the memory of the parsed requests that wait in the queues of all connections. */
   readonly queueMemory: MemoryBudget
+  /** The memory budget for what connections hold between their requests (held-memory.ts). */
+  readonly heldBudget: MemoryBudget
   readonly startedMs: number
   /** Is aborted when the node begins to stop. */
   readonly stopping: AbortSignal
@@ -58,7 +61,7 @@ export interface Connection {
   name: Buffer | undefined
   /** The commands that were queued since MULTI. Undefined outside a transaction. */
   queued: QueuedCommands | undefined
-  readonly watched: Map<string, Condition>
+  readonly watched: WatchedKeys
   readonly subscriptions: Subscriptions
   /** Writes an additional reply, ahead of the reply to the current command. */
   send(reply: Reply): void
@@ -74,7 +77,11 @@ export interface Connection {
 
 export interface QueuedCommands {
   readonly requests: Request[]
+  /** The size of the commands in a frame. */
   bytes: number
+  argumentCount: number
+  /** The estimated heap of the commands, including what EXEC needs to run them. */
+  heapBytes: number
   /** True if a command was rejected while it was being queued after MULTI, so that EXEC fails. */
   isAborted: boolean
 }

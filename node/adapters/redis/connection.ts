@@ -6,7 +6,6 @@ import type { Socket } from 'node:net'
 import type { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { Condition } from '../../../wire/redis/operations.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import { hasArity, word } from '../../keyspace/base/arguments.ts'
@@ -24,12 +23,14 @@ import { execAbort } from './execution/answers.ts'
 import { Executor } from './execution/executor.ts'
 import { UnknownOutcome } from './execution/frames.ts'
 import type { SharedListener } from './execution/shared-pipelines.ts'
+import { heldBytesOf } from './held-memory.ts'
 import { ConnectionLogin, HTTP_WORDS, KEEP_ALIVE_MS } from './login.ts'
 import { type Denial, denialOf } from './permissions.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
 import { RequestQueue } from './request-queue.ts'
 import { RedisSocket, type Stall } from './socket.ts'
 import { unknownCommand } from './unsupported.ts'
+import { WatchedKeys } from './watched-keys.ts'
 
 /** A request may be almost as large as the largest message. The margin is for the encoding of its fields. */
 const REQUEST_BYTES_MAX = limits.messageBytesMax - 16 * 1024
@@ -57,7 +58,7 @@ export class RedisConnection implements Connection {
   readonly login: ConnectionLogin
   readonly peer: string
   readonly details: ClientDetails
-  readonly watched = new Map<string, Condition>()
+  readonly watched = new WatchedKeys()
   readonly subscriptions: Subscriptions
   database = 0
   name: Buffer | undefined
@@ -106,6 +107,8 @@ export class RedisConnection implements Connection {
   /** When the current command began to block, and for how long it was blocked. INFO does not count that time. */
   #blockedSinceMs = 0
   #blockedMs = 0
+  /** The connection's part of the node's `heldBudget`. */
+  #heldBytes = 0
   readonly #slice = new TimeSlice(systemClock)
   #cancelTimer = () => {}
 
@@ -335,6 +338,12 @@ export class RedisConnection implements Connection {
     const ms = (nowMs - this.details.activeMs - this.#blockedMs) / count
     this.#blockedMs = 0
     this.#requests.remove(count, (request) => this.services.statistics.countRequest(request, ms, nowMs))
+    this.#hold(heldBytesOf(this))
+  }
+
+  #hold(bytes: number): void {
+    this.services.heldBudget.add(bytes - this.#heldBytes)
+    this.#heldBytes = bytes
   }
 
   #guarded(step: () => void): void {
@@ -396,7 +405,7 @@ export class RedisConnection implements Connection {
       if (this.queued !== undefined && (rejection !== undefined || !('isImmediate' in command!))) {
         const isDenied = rejection === undefined && this.#denialOf(request) !== undefined
         const problem = isDenied ? await this.#confirmDenial(request) : rejection
-        const reply = enqueue(this.queued, request, problem, this.services.host.memoryLevel())
+        const reply = enqueue(this, this.queued, request, problem)
         this.#writeOwed()
         this.#owesQueued = !this.queued.isAborted
         if (!this.#owesQueued) this.send(reply)
@@ -556,6 +565,7 @@ export class RedisConnection implements Connection {
     this.#requests.clear()
     this.#socket.release()
     this.subscriptions.clear()
+    this.#hold(0)
     this.#executor.close()
     await this.login.dispose()
   }

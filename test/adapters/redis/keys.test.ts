@@ -72,7 +72,7 @@ it.for([
   ['is unknown', 'NONE\r\n', 'unknown command'],
   ['lacks an argument', 'GET\r\n', 'wrong number of arguments'],
   ['is not allowed there', 'SELECT 1\r\n', 'not allowed inside a transaction'],
-  ['is one too many', 'PING\r\n'.repeat(65_535), 'a transaction may have 65535 commands'],
+  ['has too many bytes', `ECHO ${'x'.repeat(60_000)}\r\n`.repeat(300), 'a transaction may have 500000 commands'],
 ])('A queued command that %s discards its transaction, and not the next one', async ([, commands, problem]) => {
   const [key, { exchange }] = [newKey(), await socketAt(mesh())]
   const replies = await exchange(`MULTI\r\nINCR ${key}\r\n${commands}INCR ${key}\r\nEXEC\r\n`)
@@ -87,12 +87,26 @@ it('MULTI and WATCH within a transaction are refused, and leave it as it is', as
   )
 })
 
-it('A connection watches up to 4,096 keys, and a key that it names again counts once', async () => {
-  const [redis, keys] = [redisAt(mesh()), upTo(4096).map(newKey)]
-  expect([await redis.watch(keys), await redis.watch(keys[0]!)]).toEqual(['OK', 'OK'])
-  expect(await errorOf(redis.watch(newKey()))).toBe('REFUSED a connection may watch 4096 keys')
-  await redisAt(mesh(), 'n2').set(keys.at(-1)!, 1)
-  expect(await redis.multi().ping().exec()).toBe(null)
+it('WATCH notices a key that another node has created and deleted again, and the next WATCH passes', async () => {
+  const [redis, other] = [redisAt(mesh()), redisAt(mesh(), 'n2')]
+  const lives = [
+    (key: string) => other.pipeline().set(key, 1).del(key).exec(),
+    (key: string) => other.pipeline().set(key, 'x'.repeat(2_000)).del(key).exec(),
+    (key: string) => other.pipeline().lpush(key, 1).rpop(key).exec(),
+    (key: string) => other.pipeline().xadd(key, '*', 'f', 'v').del(key).exec(),
+    (key: string) => other.pipeline().select(7).sadd(key, 1).flushdb().select(0).exec(),
+  ]
+  for (const live of lives) {
+    const key = newKey()
+    await redis.select(live === lives.at(-1) ? 7 : 0)
+    for (const end of [() => redis.multi().ping().exec(), () => redis.multi().set(key, 1).exec()]) {
+      await redis.watch(key)
+      await live(key)
+      expect(await end()).toBe(null)
+    }
+    await redis.watch(key)
+    expect(await redis.multi().incr(key).exec()).toEqual([[null, 1]])
+  }
 })
 
 it('A full queue stops the whole transaction, but only its own command of a pipeline', async () => {

@@ -83,7 +83,9 @@ it('Subscriptions, and the channels and patterns of a command, have limits', asy
     'REFUSED a command may name 10000 channels',
   ])
   expect(await redis.subscribe(...channels)).toBe(10_000)
-  expect(await errorOf(redis.ssubscribe('more'))).toBe('REFUSED a connection may have 10000 subscriptions')
+  expect(await redis.subscribe(...Array.from({ length: 45_000 }, (_, i) => `a${i}`))).toBe(55_000)
+  expect(await redis.subscribe(...Array.from({ length: 45_000 }, (_, i) => `b${i}`))).toBe(100_000)
+  expect(await errorOf(redis.ssubscribe('more'))).toBe('REFUSED a connection may have 100000 subscriptions')
 })
 
 it('A message of the size that the error names reaches another node', async () => {

@@ -1,53 +1,86 @@
 /** MULTI and WATCH. The connection passes the queued commands of an EXEC to its executor. */
 
+import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
-import type { MemoryLevel } from '../../../../wire/model/management/memory.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { word } from '../../../keyspace/base/arguments.ts'
-import { error, memoryError, refusal, succeeded } from '../../../keyspace/base/errors.ts'
+import { error, refusal, succeeded } from '../../../keyspace/base/errors.ts'
 import { ErrorReply, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
 import { Reads } from '../execution/reads.ts'
+import { holdingError } from '../held-memory.ts'
 import { anyNameOf } from '../resident/router.ts'
+import { watchedBytesOf } from '../watched-keys.ts'
 import { expireDueKeys } from './expired-keys.ts'
 
 export const QUEUED = new Status('QUEUED')
-const WATCHED_MAX = 4_096
+/** The estimated heap of a queued command and of each of its arguments, at the peak of its EXEC. */
+const COMMAND_BYTES = 800
+const ARGUMENT_BYTES = 150
+/** What a command, and each of its arguments, adds to a frame besides the arguments' bytes. */
+const PREFIX_BYTES = 2
 
 /** Queues a command after MULTI, and returns its reply: QUEUED, or an error, after which EXEC fails. */
 export function enqueue(
+  connection: Connection,
   queued: QueuedCommands,
   request: Request,
   rejection: ErrorReply | undefined,
-  level: MemoryLevel,
 ): Reply {
+  const { command, args } = request
+  const bytes = args.reduce((sum, { length }) => sum + PREFIX_BYTES + length, PREFIX_BYTES)
+  const heapBytes = COMMAND_BYTES + ARGUMENT_BYTES * args.length + 2 * bytes
+  queued.bytes += bytes
+  queued.argumentCount += args.length
   const problem =
-    rejection ?? problemOf(queued, request) ?? memoryError(level, queued.requests.length + 1, 'queued commands')
+    rejection ??
+    problemOf(connection, queued, request) ??
+    holdingError(connection, 'queued commands', queued.requests.length + 1, heapBytes)
   queued.isAborted ||= problem !== undefined
-  if (queued.isAborted) queued.requests.length = 0
+  if (queued.isAborted) Object.assign(queued, emptyQueue(), { isAborted: true })
   else {
     // The arguments are copied, because each would otherwise keep its whole socket chunk in memory.
-    queued.requests.push({ ...request, args: request.args.map((arg) => Buffer.from(arg)) })
-    queued.bytes += request.bytes
+    queued.requests.push({ command, args: args.map((arg) => Buffer.from(arg)), bytes: request.bytes })
+    queued.heapBytes += heapBytes
   }
   return problem ?? QUEUED
 }
 
-function problemOf({ requests, bytes }: QueuedCommands, request: Request): ErrorReply | undefined {
+function emptyQueue(): QueuedCommands {
+  return { requests: [], bytes: 0, argumentCount: 0, heapBytes: 0, isAborted: false }
+}
+
+function problemOf(connection: Connection, queued: QueuedCommands, request: Request): ErrorReply | undefined {
   if (request.command!.flags?.includes('no_multi')) {
     return refusal(`Command not allowed inside a transaction: ${word(request.args[0])}`)
   }
-  const fits = requests.length < limits.batchMessagesMax && bytes + request.bytes <= limits.messageBytesMax
-  return fits
-    ? undefined
-    : refusal(`a transaction may have ${limits.batchMessagesMax} commands and ${limits.messageBytesMax} bytes`)
+  const { commandsMax, argumentsMax } = transactionLimitsOf(connection)
+  const { requests, bytes, argumentCount } = queued
+  if (requests.length < commandsMax && argumentCount <= argumentsMax && bytes <= limits.messageBytesMax)
+    return undefined
+  return refusal(
+    `a transaction may have ${commandsMax} commands, ${argumentsMax} arguments and ${limits.messageBytesMax} bytes`,
+  )
+}
+
+const FEW = { commandsMax: limits.batchMessagesMax, argumentsMax: 2 ** 20, watchedMax: 4_096 }
+const MANY = {
+  commandsMax: limits.transactionCommandsMax,
+  argumentsMax: limits.transactionArgumentsMax,
+  watchedMax: limits.watchedKeysMax,
+}
+
+function transactionLimitsOf({ services }: Connection): Record<keyof typeof MANY, number> {
+  return services.host.publicFacts.version < featureVersions.largeRedisTransactions ? FEW : MANY
 }
 
 /** For EXEC: leaves MULTI mode and returns the queued requests. Throws an error reply if they must not run. */
 function endTransaction(connection: Connection): { requests: readonly Request[]; watched: Condition[] } {
   const { queued } = connection
   if (queued === undefined) throw error('EXEC without MULTI')
-  const watched = [...connection.watched.values()]
+  const watched = [...connection.watched.byName.values()]
   discard(connection)
   if (queued.isAborted) throw new ErrorReply('EXECABORT Transaction discarded because of previous errors.')
   return { requests: queued.requests, watched }
@@ -59,13 +92,28 @@ function discard(connection: Connection): Reply {
   return OK
 }
 
+/** Returns the conditions that the keys stay as they are now. */
+function* conditionsOf(
+  { services }: Connection,
+  reads: Reads,
+  names: Iterable<string>,
+): Generator<undefined, Condition[]> {
+  const conditions: Condition[] = []
+  for (const name of names) {
+    const { version } = succeeded(reads.one({ type: 'describe', name }))
+    conditions.push({ name, version, ...(version === '' && { missingAt: services.host.publicFacts.appliedIndex }) })
+    yield
+  }
+  return conditions
+}
+
 export const transactionCommands: Commands = {
   MULTI: {
     arity: 1,
     isImmediate: true,
     run(connection) {
       if (connection.queued !== undefined) throw error('MULTI calls can not be nested')
-      connection.queued = { requests: [], bytes: 0, isAborted: false }
+      connection.queued = emptyQueue()
       return OK
     },
   },
@@ -86,17 +134,17 @@ export const transactionCommands: Commands = {
         args
           .slice(1)
           .map((key) => anyNameOf(connection, key))
-          .filter((name) => !watched.has(name)),
+          .filter((name) => !watched.byName.has(name)),
       )
-      if (watched.size + names.size > WATCHED_MAX) throw refusal(`a connection may watch ${WATCHED_MAX} keys`)
+      const [count, { watchedMax }] = [watched.byName.size + names.size, transactionLimitsOf(connection)]
+      if (count > watchedMax) throw refusal(`a connection may watch ${watchedMax} keys`)
       const reads = new Reads(services.host, (await connection.client()).session)
       await reads.catchUp()
       await expireDueKeys(connection, [...names])
-      const conditions = [...names].map((name) => ({
-        name,
-        version: succeeded(reads.one({ type: 'describe', name })).version,
-      }))
-      for (const condition of conditions) watched.set(condition.name, condition)
+      const conditions = await runInTimeSlices(systemClock, conditionsOf(connection, reads, names))
+      const refused = names.size > 0 && holdingError(connection, 'watched keys', count, watchedBytesOf(names))
+      if (refused) throw refused
+      watched.add(conditions)
       return OK
     },
   },

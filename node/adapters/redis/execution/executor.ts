@@ -10,6 +10,7 @@ import { featureVersions } from '../../../../wire/features.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
+import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
 import { ErrorReply, NO_ARRAY, type Reply } from '../../../keyspace/base/replies.ts'
 import { isLong } from '../codec/slices.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
@@ -139,7 +140,12 @@ export class Executor {
     if (rejection instanceof ErrorReply) return this.#output.send(execAbort(rejection))
     if (stop !== undefined) return this.#output.send(NO_ARRAY)
     this.#output.beginArray(requests.length)
+    const slice = new TimeSlice(systemClock)
     for (const answer of applied[0]!.answers) {
+      if (slice.isOver) {
+        await nextTurn(systemClock)
+        slice.begin()
+      }
       const reply = (await replyOf(this.#connection, applied[0]!, answer)) as Reply
       if (isLong(reply)) await this.#output.sendInSlices(reply)
       else this.#output.send(reply)

@@ -61,12 +61,13 @@ function frameOf(
   messages: readonly FrameMessage[],
   attempt: Attempt,
 ): PublishFrameBuilder {
-  const items = transactions.map(({ operations, conditions, commands }) =>
-    Math.max(operations.length, conditions?.length ?? 0, commands?.length ?? 0),
+  // MULTI and WATCH limit the commands and the watched keys, and each other condition belongs to a key on disk.
+  const items = transactions.map(({ operations, conditions = [] }) =>
+    Math.max(operations.length, conditions.filter(({ kinds, messages }) => kinds ?? messages).length),
   )
   const keys = messages.length > limits.frameTopicsMax ? new Set(messages.map((each) => each.destination)).size : 0
   if (Math.max(messages.length, ...items) > limits.batchMessagesMax || keys > limits.frameTopicsMax) {
-    const most = `${limits.batchMessagesMax} keys or messages, and add to ${limits.frameTopicsMax} lists and streams`
+    const most = `${limits.batchMessagesMax} keys or messages on disk, and add to ${limits.frameTopicsMax} lists and streams`
     throw errorOf({ code: 'PayloadTooLarge', message: `a command or a transaction may have ${most}` })
   }
   const hasCommands = transactions.some(({ commands, contents }) => (commands ?? contents) !== undefined)

@@ -24,6 +24,8 @@ import {
   type RedisTransaction,
 } from '../../../../wire/redis/operations.ts'
 import type { CommandResults, Result } from '../../../../wire/redis/results.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { nextTurn, runInTimeSlices, TimeSlice } from '../../../base/time-slice.ts'
 import type { Args } from '../../../keyspace/base/arguments.ts'
 import { quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
 import { nameOf } from '../../../keyspace/base/names.ts'
@@ -172,8 +174,12 @@ export class Planner implements Plan {
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
-    this.router.prepare(this.#requests.flatMap(partsOf))
-    while (this.#next < this.#requests.length) {
+    await runInTimeSlices(systemClock, this.router.prepare(this.#requests, partsOf))
+    for (const slice = new TimeSlice(systemClock); this.#next < this.#requests.length; ) {
+      if (slice.isOver) {
+        await nextTurn(systemClock)
+        slice.begin()
+      }
       const { args } = this.#requests[this.#next]!
       try {
         await this.#planNext()

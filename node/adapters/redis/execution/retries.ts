@@ -2,9 +2,11 @@
  * Plans and sends a connection's requests until the first one has a result. An attempt that applies nothing ends with a
  * `Reason`, from which `#prepare` sets up the next attempt.
  */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
+import { limits } from '../../../../wire/limits.ts'
 import { ID_MAX } from '../../../../wire/redis/entry-id.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { Entry } from '../../../../wire/redis/results.ts'
@@ -14,6 +16,7 @@ import { identityOf, type ScriptIdentity } from '../../../keyspace/script-identi
 import type { Connection, Plan, Request } from '../command.ts'
 import { planRange } from '../commands/stream-reads.ts'
 import { Conversions, type MissingKey } from '../resident/conversions.ts'
+import { rawCommandOf } from '../resident/router.ts'
 import { attempt, type Outcome } from './attempt.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
 import type { AttemptResult } from './long-attempts.ts'
@@ -72,6 +75,9 @@ export class Retries {
     this.#requests = requests
     this.#watched = watched
     this.#reads = new Reads(connection.services.host, raw.session)
+    if (requests.length <= limits.batchMessagesMax) return
+    // So many commands always exceed a short attempt, and decoding them already needs the excuse of a long one.
+    this.#long = identityOf(requests.slice(0, 2).map(({ args }) => rawCommandOf(connection, args)))
   }
 
   /**

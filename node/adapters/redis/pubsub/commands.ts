@@ -3,20 +3,22 @@
 import { limits } from '../../../../wire/limits.ts'
 import { missingPermission } from '../../../../wire/model/permissions.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
-import { memoryError, noLogin, quoted, Refusal, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
+import { noLogin, quoted, Refusal, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
 import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
 import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
 import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
 import { subcommands } from '../commands/subcommands.ts'
+import { holdingError } from '../held-memory.ts'
 import { messageOfString } from '../mapping.ts'
 import { KEY_EVENT_CHANNELS } from './key-events.ts'
-import { GLOB } from './subscriptions.ts'
+import { GLOB, subscriptionBytesOf } from './subscriptions.ts'
 
 /** The size limit of a Pub/Sub message before machine version 7: the limit of a broadcast, minus encoding overhead. */
 const SMALL_MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
-const SUBSCRIPTIONS_MAX = 10_000
+const SUBSCRIPTIONS_MAX = 100_000
+const COUNTED_CHANNELS_MAX = 10_000
 /**
  * The most patterns of one connection. A node allows few patterns, since it matches each of them against every new
  * channel.
@@ -45,7 +47,8 @@ function subscribe(kind: ListenerKind): Command {
       if (subscriptions.size + names.length > SUBSCRIPTIONS_MAX) {
         throw refusal(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
       }
-      const refused = memoryError(services.host.memoryLevel(), subscriptions.size + names.length, 'subscriptions')
+      const bytes = names.reduce((sum, name) => sum + subscriptionBytesOf(name), 0)
+      const refused = holdingError(connection, 'subscriptions', subscriptions.size + names.length, bytes)
       if (refused !== undefined) throw refused
       for (const name of names) {
         // The events of a key need no permission for their channel, but the permission to see the key.
@@ -132,7 +135,7 @@ function channels(kind: ListenerKind) {
 
 function subscribers(kind: ListenerKind) {
   return async (connection: Connection, args: Args): Promise<Reply> => {
-    if (args.length - 2 > SUBSCRIPTIONS_MAX) throw refusal(`a command may name ${SUBSCRIPTIONS_MAX} channels`)
+    if (args.length - 2 > COUNTED_CHANNELS_MAX) throw refusal(`a command may name ${COUNTED_CHANNELS_MAX} channels`)
     const names = args.slice(2).map(channelOf)
     const counts = await countsOf(connection, kind, [...new Set(names)])
     return names.flatMap((name, i) => [args[2 + i]!, counts.get(name) ?? 0])

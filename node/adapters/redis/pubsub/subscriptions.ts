@@ -16,6 +16,9 @@ interface Sources {
 const PUSHES = { channel: 'message', shard: 'smessage', pattern: 'pmessage' } as const
 export const GLOB = 'glob '
 
+/** The estimated heap of a subscription. Its name is kept as bytes, as text, and escaped. */
+export const subscriptionBytesOf = (name: Buffer): number => 1_000 + 5 * name.length
+
 export interface Subscriber {
   /** Whether the subscriber's user may receive the channel's messages. */
   may(channel: string): boolean
@@ -27,6 +30,7 @@ export interface Subscriber {
 }
 
 export class Subscriptions {
+  heapBytes = 0
   readonly #services: Sources
   readonly #subscriber: Subscriber
   /** For each subscription, the function that ends it. The key is the channel or pattern, decoded as Latin-1. */
@@ -80,7 +84,9 @@ export class Subscriptions {
       missed: () => subscriber.drop('a subscriber may have missed messages of another node'),
     })
     const unlistenToKeys = kind === 'shard' ? undefined : this.#listenToKeys(own, isPattern)
+    this.heapBytes += subscriptionBytesOf(own)
     this.#all[kind].set(text, () => {
+      this.heapBytes -= subscriptionBytesOf(own)
       unlisten()
       unlistenToKeys?.()
     })

@@ -59,15 +59,22 @@ export class Router {
   }
 
   /** Scans all requests of an EXEC before planning, so that all commands on a key agree on whether it is in memory. */
-  prepare(requests: readonly Request[]): void {
+  *prepare(
+    requests: readonly Request[],
+    partsOf: (request: Request) => readonly Request[],
+  ): Generator<undefined, void> {
     const forced = new Set(this.#forced)
     for (const { command, args } of requests) {
       const { isResidentOnly, resident } = command as PlannedCommand
       const name = isResidentOnly && hasOneListOrStream(resident!) && validNameOf(args[1]!, this.#connection.database)
       if (name) forced.add(name)
+      yield
     }
     this.#forced = forced
-    for (const request of requests) this.isResident(request, true)
+    for (const request of requests) {
+      for (const part of partsOf(request)) this.isResident(part, true)
+      yield
+    }
   }
 
   isResident(request: Request, isTransaction: boolean): boolean {

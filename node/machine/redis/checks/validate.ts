@@ -144,12 +144,15 @@ const sealedIds = fields({
   ),
   isFull: optional(flag),
 })
-const transaction = fields({
-  operations: listOf(operation, ITEMS_MAX),
-  conditions: optional(listOf(condition, ITEMS_MAX)),
-  sealed: optional(listOf(sealedIds, limits.partitionsMax)),
-})
-const pipeline = listOf(transaction, ITEMS_MAX)
+const transactionWith = (conditionsMax: number): Check =>
+  fields({
+    operations: listOf(operation, ITEMS_MAX),
+    conditions: optional(listOf(condition, conditionsMax)),
+    sealed: optional(listOf(sealedIds, limits.partitionsMax)),
+  })
+const smallTransaction = transactionWith(ITEMS_MAX)
+const largeTransaction = transactionWith(ITEMS_MAX + limits.watchedKeysMax)
+const transactionOf = (rules: Rules): Check => (rules.allowsLargeTransactions ? largeTransaction : smallTransaction)
 const NO_OPERATIONS: RedisTransaction = { operations: [] }
 
 const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
@@ -187,7 +190,9 @@ export function messagesOf(operation: Operation): number {
 export function transactionsOf(rules: Rules, frame: PublishFrame): readonly RedisTransaction[] | undefined {
   const section = frame.pipeline
   const transactions =
-    rules.hasResidentKeys && section[0] === COMMANDS_MARK ? withCommands(section) : withoutCommands(section)
+    rules.hasResidentKeys && section[0] === COMMANDS_MARK
+      ? withCommands(rules, section)
+      : withoutCommands(rules, section)
   if (transactions === undefined) return undefined
   let i = 0
   for (const { operations, conditions } of transactions) {
@@ -207,13 +212,15 @@ export function transactionsOf(rules: Rules, frame: PublishFrame): readonly Redi
   return transactions
 }
 
-function withoutCommands(section: Uint8Array): RedisTransaction[] | undefined {
+function withoutCommands(rules: Rules, section: Uint8Array): RedisTransaction[] | undefined {
   const value = readValue(section)
+  const pipeline = listOf(transactionOf(rules), ITEMS_MAX)
   return pipeline(value) ? (value as unknown as RedisTransaction[]).map((each) => joined(each)) : undefined
 }
 
-function withCommands(section: Uint8Array): RedisTransaction[] | undefined {
-  const transactions = decodeSection(section)?.map(({ commands, contents, rest }) => {
+function withCommands(rules: Rules, section: Uint8Array): RedisTransaction[] | undefined {
+  const transaction = transactionOf(rules)
+  const transactions = decodeSection(section, rules.allowsLargeTransactions)?.map(({ commands, contents, rest }) => {
     const value = rest && readValue(rest)
     if (rest !== undefined && (!transaction(value) || (commands.length === 0 && contents.length > 0))) return undefined
     return joined((value as RedisTransaction | undefined) ?? NO_OPERATIONS, commands, contents)

@@ -4,7 +4,8 @@ import { decodeSection, encodeSection } from '../../../../node/keyspace/section.
 import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { codeOf } from '../../support/world.ts'
+import { codeOf, World } from '../../support/world.ts'
+import { pipelineResultOf } from '../client.ts'
 import { multi, piece } from './commands.ts'
 import { residentScene } from './scene.ts'
 
@@ -47,4 +48,25 @@ it.for([6, 7])('Machine version %i ignores commands in MessagePack, where nothin
   const { world, machine, frameOf } = residentScene(undefined, version)
   world.apply({ ...frameOf(), pipeline: encodePipeline([multi('SET k 1')]) })
   expect(machine.streams.count).toBe(0)
+})
+
+it.for([
+  [8, 65_535, 'ok'],
+  [8, 65_536, 'Validation'],
+  [9, limits.transactionCommandsMax, 'ok'],
+  [9, limits.transactionCommandsMax + 1, 'Validation'],
+] as const)('In machine version %i, a transaction of %i commands is %s', ([version, count, code]) => {
+  const { world, frameOf } = residentScene(new World(), version)
+  const effects = world.apply(frameOf({ operations: [], commands: Array(count).fill(multi('PING').commands![0]) }))
+  // The short attempt stops at its budget.
+  expect(pipelineResultOf(effects)?.stop ?? codeOf(effects)).toEqual(code === 'ok' ? { long: true } : code)
+})
+
+it.for([
+  [8, 'Validation'],
+  [9, 'none'],
+] as const)('In machine version %i, a transaction with 100,000 watched keys has the outcome %s', ([version, code]) => {
+  const { world, frameOf } = residentScene(new World(), version)
+  const conditions = Array(limits.watchedKeysMax).fill({ name: 'k', version: '' })
+  expect(codeOf(world.apply(frameOf({ ...multi('SET k 1'), conditions })))).toBe(code)
 })
