@@ -10,7 +10,7 @@
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 and MirrorMaker from Maven Central, by mvn    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  * | `celery`   | `npm run test:frameworks`                  | Celery 5.7 from PyPI, by pip                            |
- * | `job-frameworks` | `npm run test:job-frameworks`        | RQ, huey by pip; Debian's Sidekiq, Laravel; Asynq by go |
+ * | `job-frameworks` | `npm run test:job-frameworks`        | Debian's Sidekiq, Laravel; Asynq by go; the rest by pip |
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 and 6.2, and Valkey 9.1, from conda-forge     |
  * | `kubernetes` | `npm run test:programs`                  | Helm, etcd and Kubernetes's API server, likewise        |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
@@ -64,7 +64,9 @@ const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/mo
 const CELERY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/celery-5.7.0')
 /** test/frameworks/job-frameworks.test.ts does the same with this one. */
 const JOB_FRAMEWORKS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rq-3.1.0-huey-3.6.0')
-/** It also runs this program, which is built from the Go module in its folder `job-programs`. */
+/** arq has an environment of its own, since it needs an older redis-py. */
+const ARQ_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/arq-0.28.0')
+/** The same test runs this program, which is built from the Go module in its folder `job-programs`. */
 const ASYNQ_PROGRAM = path.resolve(import.meta.dirname, '../node_modules/.cache/asynq-jobs')
 /** test/differential/redis/server.ts runs the servers in the folders of these names. */
 const REDIS_RELEASES = ['redis-8.8.0', 'redis-6.2.6', 'valkey-9.1.0']
@@ -111,6 +113,7 @@ function installDebianPackages() {
 
 function installJobFrameworks() {
   installFromPyPi(JOB_FRAMEWORKS_FOLDER, ['rq==3.1.0', 'huey==3.6.0', 'redis==8.2.1'])
+  installFromPyPi(ARQ_FOLDER, ['arq==0.28.0', 'redis==5.3.1'])
   const laravel = "require 'Illuminate/autoload.php'; new Redis();"
   if (!hasProgram('sidekiq') || spawnSync('php', ['-r', laravel], { stdio: 'ignore' }).status !== 0) {
     aptGet('update')

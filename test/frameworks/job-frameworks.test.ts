@@ -17,6 +17,7 @@ const interpreters: Record<string, string> = {
   '.rb': 'ruby',
   '.php': 'php',
 }
+const arqPython = path.resolve(import.meta.dirname, '../../node_modules/.cache/arq-0.28.0/bin/python')
 const folder = path.join(import.meta.dirname, 'job-programs')
 const programs = readdirSync(folder).filter((name) => path.extname(name) in interpreters)
 /** The same script builds it from `job-programs/asynq`. Its argument is the name of a queue. */
@@ -36,7 +37,8 @@ it('asynq', async ({ expect, signal }) => {
 it.for(programs)('%s', async (name, { expect, signal }) => {
   const mesh = name.includes('at-a-limit') ? await startLimited() : shared()
   const node = mesh.node(mesh.ids[programs.indexOf(name) % 3]!)
-  const output = await runProgram(interpreters[path.extname(name)]!, path.join(folder, name), node, signal)
+  const interpreter = name.startsWith('arq-') ? arqPython : interpreters[path.extname(name)]!
+  const output = await runProgram(interpreter, path.join(folder, name), node, signal)
   expect(output).toMatch(/passed\n$/)
 })
 
