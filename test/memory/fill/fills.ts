@@ -479,6 +479,9 @@ export const redis: Record<string, Fill> = {
   subscriptions: {
     start: async (node) => () => node.redis().subscribe(...Array.from({ length: 1_000 }, long)),
   },
+  'watched keys': {
+    start: async (node) => () => node.redis().watch(Array.from({ length: 4_000 }, long)),
+  },
   'open transactions': {
     start: async (node) => async () => {
       const client = node.redis()
