@@ -48,6 +48,7 @@ class AmqpHandler implements ProtocolHandler {
       return !access.hasUsers || access.may({ name, kind: 'user' }, 'write', address)
     })
     const services = {
+      config,
       publicFacts,
       viewOf,
       cluster,

@@ -23,7 +23,7 @@ import { hostRemoved } from './virtual-host.ts'
 
 type Publish = Methods['basic.publish']
 
-export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'auditOf' | 'countRefused'> {
+export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'auditOf' | 'config' | 'countRefused'> {
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies
 }

@@ -1,5 +1,6 @@
 /** The virtual hosts, queues and streams that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
+import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { missingPermission } from '../../../wire/model/permissions.ts'
 import {
   isConfinedToHosts,
@@ -75,9 +76,11 @@ export class View {
     })
   }
 
+  /** Leaves out the store of Redis's keys, which tools would take for an unused queue with a backlog. */
   *#allCounts(): Iterable<QueueCounts> {
     yield* this.#machine.queues.all()
-    for (const stream of this.#machine.streams.allCounts()) yield countsOfStream(stream)
+    for (const stream of this.#machine.streams.allCounts())
+      if (stream.name !== VALUE_STORE) yield countsOfStream(stream)
   }
 
   /** An exclusive queue belongs to another connection, so only a user with `observe` sees it. */

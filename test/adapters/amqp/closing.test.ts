@@ -181,9 +181,10 @@ it('a close fails if a publish without a confirm was lost', async () => {
   } as unknown as ChannelContext
   const channel = new Channel(host, 1, {
     publicFacts: publicFactsOf(new Machine()),
-    // A channel that only publishes uses neither of these.
+    // A channel that only publishes uses none of these.
     viewOf: () => ({}) as SessionView,
     cluster: {} as AdapterHost['cluster'],
+    config: {} as AdapterHost['config'],
     streamBuffers: new StreamBuffers(),
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),

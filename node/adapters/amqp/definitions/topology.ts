@@ -15,13 +15,14 @@ import {
   RESERVED_EXCHANGES,
   WEIGHT_MAX,
 } from '../../../../wire/model/exchange.ts'
-import { exchangeNameProblem, queueNameProblem, routingKeyProblem } from '../../../../wire/model/names.ts'
+import { exchangeNameProblem, queueNameProblem, routingKeyProblem, VALUE_STORE } from '../../../../wire/model/names.ts'
 import {
   type AmqpDeclaration,
   type QueueSettingName,
   type QueueSettings,
   queueSettingProblem,
 } from '../../../../wire/model/queue-settings.ts'
+import { nameConflictText, VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Table } from '../codec/types.ts'
 import { readExchange } from '../mapping/exchange-arguments.ts'
@@ -111,6 +112,7 @@ export class Topology {
     )
     const problem = reservedProblem(queue.name) ?? queueNameProblem(full) ?? problems.find(Boolean)
     if (problem !== undefined) return problem
+    if (full === VALUE_STORE) return VALUE_STORE_IS_RESERVED
     for (const name of unknownArguments(others)) host.omit('queue', queue.name, `the argument '${name}' has no effect`)
     if (isStream(settings.amqp) || this.streams.has(full)) return this.#addStream(full, settings.amqp)
     const existing = this.queues.get(full)
@@ -120,13 +122,14 @@ export class Topology {
   }
 
   #addStream(name: string, amqp: AmqpDeclaration): string | undefined {
-    if (this.queues.has(name)) return DIFFERS
+    if (this.queues.has(name)) return nameConflictText('queue', name)
     const existing = this.streams.get(name)
     if (existing === undefined) {
       this.streams.set(name, { retention: definedRetention(amqp), amqp })
       this.newStreams.add(name)
     }
     this.#bindingsOf('stream', name)
+    if (!isStream(amqp)) return nameConflictText('stream', name)
     return existing && !isDeepStrictEqual(existing.amqp, amqp) ? DIFFERS : undefined
   }
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { QueueStats } from '../../../../client/index.ts'
 import { DEFAULT_EXCHANGE, type ExchangeSource, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
+import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { bindingSchema } from '../definitions/file.ts'
 import { checkNotDefault, sourceOf } from '../methods/bindings.ts'
@@ -138,7 +139,7 @@ async function bindingsTo(call: Call, host: Namespace, type: DestinationType, de
   return [...ownBindings(host, destination, bindings), ...boundTo.map((source) => ({ ...source, type, destination }))]
 }
 
-/** Lists all bindings that the caller may see. */
+/** Lists all bindings that the caller may see, except those of the store of Redis's keys, which is no queue. */
 async function allBindings(call: Call): Promise<Binding[]> {
   const pages: Binding[][] = []
   for (let after: string | undefined = ''; after !== undefined; ) {
@@ -148,7 +149,7 @@ async function allBindings(call: Call): Promise<Binding[]> {
   }
   const streams = await call.client.admin.streams({ consistent: true })
   pages.push(streams.flatMap(({ stream, bindings }) => ownBindings(hostOf(call, stream), stream, bindings)))
-  return [...pages.flat(), ...(await exchangeBindings(call))]
+  return [...pages.flat(), ...(await exchangeBindings(call))].filter(({ destination }) => destination !== VALUE_STORE)
 }
 
 async function exchangeBindings({ client }: Call): Promise<Binding[]> {

@@ -24,7 +24,7 @@ export async function deleteQueue(call: Call, vhost: string, name: string): Prom
   const queue = hostNamed(call, vhost).fullName(name)
   const [ifEmpty, ifUnused] = [query.get('if-empty') === 'true', query.get('if-unused') === 'true']
   if (services.publicFacts.kindOf(queue) === 'stream')
-    await raw.command(await streamDeletion(services.viewOf(raw.session), queue, ifEmpty))
+    await raw.command(await streamDeletion(services, raw.session, queue, ifEmpty))
   else await raw.command({ type: 'deleteQueue', queue, ifEmpty, ifUnused })
   return NO_CONTENT
 }

@@ -18,7 +18,7 @@ import { AmqpError } from '../codec/errors.ts'
 import type { Methods, Table, Value } from '../codec/types.ts'
 import { inequivalent, named } from '../errors.ts'
 import { encodeKey, keyOfValue } from './routing-keys.ts'
-import { isStream, retentionOf } from './stream-arguments.ts'
+import { retentionOf } from './stream-arguments.ts'
 
 interface Argument {
   /** Returns RabbitMQ's reason for rejecting the value, or undefined if the value is valid. */
@@ -252,7 +252,6 @@ export function chosenSettings(current: QueueSettings, wanted: QueueSettings): Q
  * Settings without an argument are not compared.
  */
 export function checkCompatible(host: Namespace, queue: string, current: QueueSettings, wanted: QueueSettings): void {
-  if (isStream(wanted.amqp)) throw inequivalent('x-queue-type', named(host, 'queue', queue), "'stream'", "'classic'")
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {
     const setting = knownArguments[name]?.setting
     if (setting === undefined) continue

@@ -2,12 +2,14 @@
 
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { featureVersions } from '../../../../wire/features.ts'
+import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import { amqpDefaultsOf, Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { messageCount, RETENTION_LIMITS, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
+import { reportNameConflict, VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
 import type { PublicFacts, SessionView } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
@@ -32,24 +34,25 @@ interface Counts {
   readonly consumers: number
 }
 
+type Services = Pick<AdapterHost, 'auditOf' | 'config' | 'publicFacts' | 'viewOf'>
+
 const none: Counts = { ready: 0, consumers: 0 }
+/** The number of queue deletions that each connection awaits. The channels of a connection share one `Namespace`. */
+const deletions = new WeakMap<Namespace, number>()
 
 export class Queues {
   readonly #host: Namespace
   readonly #raw: RawClient
+  readonly #services: Services
   readonly #publicFacts: PublicFacts
   readonly #view: SessionView
   readonly #unknown: UnknownArguments
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(
-    host: Namespace,
-    raw: RawClient,
-    services: Pick<AdapterHost, 'publicFacts' | 'viewOf'>,
-    unknown: UnknownArguments,
-  ) {
+  constructor(host: Namespace, raw: RawClient, services: Services, unknown: UnknownArguments) {
     this.#host = host
+    this.#services = services
     this.#publicFacts = services.publicFacts
     this.#view = services.viewOf(raw.session)
     this.#raw = raw
@@ -123,7 +126,9 @@ export class Queues {
       throw error
     })
     const deleting = this.#raw.command({ type: 'deleteQueue', queue: this.#host.fullName(queue), ifUnused, ifEmpty })
+    deletions.set(this.#host, (deletions.get(this.#host) ?? 0) + 1)
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
+    deletions.set(this.#host, deletions.get(this.#host)! - 1)
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
     if (deleted.status === 'rejected' && this.#streamOf(queue, deleted.reason)) await this.#deleteStream(queue, ifEmpty)
@@ -139,7 +144,7 @@ export class Queues {
   /** As in RabbitMQ, `if-unused` has no effect on a stream. */
   async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
     await this.#raw
-      .command(await streamDeletion(this.#view, this.#host.fullName(queue), ifEmpty))
+      .command(await streamDeletion(this.#services, this.#raw.session, this.#host.fullName(queue), ifEmpty))
       .catch((error: unknown) => {
         throw ifEmpty && hasCode(error, 'Precondition')
           ? new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
@@ -152,8 +157,19 @@ export class Queues {
    */
   async #make(queue: string, given: string, method: Methods['queue.declare']): Promise<void> {
     if (given.startsWith('amq.')) throw reserved('queue', given)
+    const name = this.#host.fullName(queue)
+    if (name === VALUE_STORE && this.#publicFacts.kindOf(name) === undefined)
+      throw new AmqpError(403, VALUE_STORE_IS_RESERVED)
     const settings = readDeclaration(this.#host, queue, given === '' ? method : this.#withDefaultType(queue, method))
-    this.#unknown.log(this.#host.fullName(queue), method.arguments)
+    this.#unknown.log(name, method.arguments)
+    // Report a name conflict without sending the declaration, for which the cluster would write an audit line at each
+    // retry. Otherwise do not wait here, since a later publish on another channel would overtake the declaration.
+    if (this.#hasOtherKind(name, settings) && this.#view.may('configure', name) && !deletions.get(this.#host)) {
+      await this.#compare(queue, settings).catch((error: unknown) => {
+        // The replica has caught up by now, and the other object may be gone.
+        if (this.#hasOtherKind(name, settings)) throw error
+      })
+    }
     if (isStream(settings.amqp)) return await this.#makeStream(queue, given, settings)
     const command = {
       type: 'configureQueue',
@@ -164,12 +180,19 @@ export class Queues {
     } as const
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
+      // Either the queue has been deleted since, or an in-memory Redis key has the name. A second try tells which.
+      if (this.#publicFacts.kindOf(command.queue) === undefined) return await this.#raw.command(command)
       await this.#join(command.queue, settings)
       await this.#compare(queue, settings)
       const isGone =
         this.#publicFacts.version >= featureVersions.streams && !(await keepQueue(this.#raw, this.#view, command.queue))
       if (isGone) await this.#raw.command(command)
     })
+  }
+
+  /** Whether the declaration is of a queue and the replica has a stream of that name, or the reverse. */
+  #hasOtherKind(name: string, wanted: QueueSettings): boolean {
+    return this.#publicFacts.kindOf(name) === (isStream(wanted.amqp) ? 'queue' : 'stream')
   }
 
   /** Adds the virtual host's default queue type to a declaration without a type. An existing queue keeps its type. */
@@ -202,8 +225,8 @@ export class Queues {
     await this.#raw
       .command({ type: 'declareStream', stream, retention, defaults, amqp, ifAbsent: true })
       .catch((error: unknown) => {
-        // Ignore `Precondition`, which means that a queue already has the stream's name. `#compare` reports the clash.
-        if (!hasCode(error, 'Precondition')) throw error
+        // Ignore `Precondition` if a queue already has the stream's name. `#compare` reports the clash.
+        if (!hasCode(error, 'Precondition') || this.#publicFacts.kindOf(stream) === undefined) throw error
       })
     await this.#compare(queue, settings)
   }
@@ -212,10 +235,15 @@ export class Queues {
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
     // Counting the queue's messages serves as a check here: it rejects if the queue is exclusive to another connection.
     await this.#counts(queue)
-    const stream = this.#view.streamCounts(this.#host.fullName(queue))
+    const name = this.#host.fullName(queue)
+    const [stream, current] = [this.#view.streamCounts(name), this.#declared(name)]
+    // A conflict between two AMQP declarations keeps RabbitMQ's error about `x-queue-type`.
+    if ((stream ?? current)?.amqp === undefined) {
+      const conflict = reportNameConflict(this.#services, 'amqp', name, isStream(wanted.amqp) ? 'stream' : 'queue')
+      if (conflict !== undefined) throw new AmqpError(wanted.exclusive ? 405 : 406, conflict)
+    }
     if (stream !== undefined && wanted.exclusive) throw locked(this.#host, queue)
     if (stream !== undefined) return checkStream(this.#host, queue, stream, wanted)
-    const current = this.#declared(this.#host.fullName(queue))
     if (current === undefined) throw notFound(this.#host, 'queue', queue)
     if (current.exclusive !== wanted.exclusive) throw locked(this.#host, queue)
     if (current.amqp === undefined) checkCompatible(this.#host, queue, current, wanted)

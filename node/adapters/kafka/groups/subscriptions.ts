@@ -17,7 +17,7 @@ import { systemClock } from '../../../base/clock.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { Code, KafkaError } from '../errors.ts'
 import type { RequestContext } from '../request-context.ts'
-import { topicOf } from '../topics/names.ts'
+import { isListed, topicOf } from '../topics/names.ts'
 
 /** The most steps of matching one expression against all topics. A usual expression takes about 100 for each topic. */
 const REGEX_STEPS_MAX = 50_000_000
@@ -132,7 +132,7 @@ function* matchingStreams(
   const matches: string[] = []
   const [all, counter] = [view.allStreamMetadata(), { steps: 0 }]
   for (const { name } of all) {
-    const topic = may('read stream', name) ? topicOf(name) : undefined
+    const topic = isListed(name) && may('read stream', name) ? topicOf(name) : undefined
     if (topic !== undefined && regex.matches(Buffer.from(topic), counter)) matches.push(name)
     if (counter.steps > REGEX_STEPS_MAX) {
       const message = `the regular expression takes more than ${REGEX_STEPS_MAX} steps to match all topics`

@@ -3,7 +3,7 @@ import { statfs } from 'node:fs/promises'
 import path from 'node:path'
 import type { Handler } from '../request-context.ts'
 import { mapInSlices } from '../slices.ts'
-import { visibleTopics } from '../topics/names.ts'
+import { isListed, visibleTopics } from '../topics/names.ts'
 
 export const describeLogDirs: Handler<'DescribeLogDirs'> = async (request, context) => {
   // Ignore a failure to catch up with the leader. The response describes only this node, so it needs no quorum.
@@ -11,7 +11,7 @@ export const describeLogDirs: Handler<'DescribeLogDirs'> = async (request, conte
   const wanted = request.topics && new Map(request.topics.map(({ topic }) => [topic, new Set<number>()]))
   for (const { topic, partitions } of request.topics ?? []) for (const each of partitions) wanted!.get(topic)!.add(each)
   const topics = await mapInSlices(
-    visibleTopics(context).filter(([topic]) => wanted?.has(topic) ?? true),
+    visibleTopics(context).filter(([topic, { name }]) => wanted?.has(topic) ?? isListed(name)),
     ([name, stream]) => ({
       name,
       partitions: [...(wanted?.get(name) ?? Array(stream.partitions).keys())].flatMap((partitionIndex) => {

@@ -19,7 +19,7 @@ import { attempt, Code, KafkaError, ProtocolError, type Translation } from '../e
 import { BatchReader, recordsIn } from '../records/batch-reader.ts'
 import { errorCodeOf } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { knownStream, mayProduce, streamNameOf } from '../topics/names.ts'
+import { knownStream, mayProduce, streamNameOf, unknownTopic } from '../topics/names.ts'
 import { type Configs, configOf, storedConfigs } from '../topics/settings.ts'
 import { BatchOrder } from './batch-order.ts'
 
@@ -155,7 +155,7 @@ async function send(
       'without a quorum, the node cannot know whether the partition exists',
     )
   }
-  if (stream === undefined) throw new KafkaError(Code.unknownTopicOrPartition, 'there is no such topic or partition')
+  if (stream === undefined) throw unknownTopic(context, topic, partition)
   if (Math.abs(acks) > 1) throw new KafkaError(Code.invalidRequiredAcks, 'acks must be 0, 1 or -1')
   if (progress.bytesLeft <= 0)
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')

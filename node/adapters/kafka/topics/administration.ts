@@ -1,14 +1,16 @@
 /** CreateTopics, CreatePartitions, DeleteTopics and DeleteRecords. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
+import { reportNameConflict, VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
 import { NO_UUID, type Request } from '../codec/types.ts'
 import { attempt, Code, type Failure, KafkaError, type Translation } from '../errors.ts'
 import { distinctPartitions, withRepeats } from '../repeats.ts'
 import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { checkedConfigs, describedConfigs } from './configs.ts'
-import { findStream, permittedName, topicFinder, topicIdOf } from './names.ts'
+import { findStream, INTERNAL_TOPICS, permittedName, topicFinder, topicIdOf } from './names.ts'
 import {
   type Configs,
   checkSupported,
@@ -33,7 +35,7 @@ const TOPICS_AT_ONCE = 200
 
 const NAMED_TWICE: Failure = { errorCode: Code.invalidRequest, errorMessage: 'the request names the topic twice' }
 
-/** Rejects with MeshError, whose code is Conflict if the topic exists. */
+/** Rejects with KafkaError, or with MeshError, whose code is Conflict if the topic exists. */
 export type CreateTopic = (
   name: string,
   options: { readonly partitions?: number; readonly configs: Configs; readonly validateOnly?: boolean },
@@ -43,6 +45,11 @@ export type CreateTopic = (
 export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
   let commands = 0
   return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {
+    if (name === VALUE_STORE) throw new KafkaError(Code.invalidTopic, VALUE_STORE_IS_RESERVED)
+    if (INTERNAL_TOPICS.includes(name)) {
+      const advice = 'use OffsetFetch, DescribeGroups or DescribeTransactions'
+      throw new KafkaError(Code.invalidTopic, `meshmq does not have Kafka's internal topic '${name}'; ${advice}`)
+    }
     if (++commands > limits.partitionsMax) {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
@@ -59,6 +66,12 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
         throw isUnfit ? new KafkaError(Code.invalidConfig, error.message) : error
       })
   }
+}
+
+/** Throws KafkaError if a queue has the name that a new topic needs. */
+export function checkNoQueue({ host }: RequestContext, name: string): void {
+  const conflict = reportNameConflict(host, 'kafka', name, 'stream')
+  if (conflict !== undefined) throw new KafkaError(Code.invalidTopic, conflict)
 }
 
 function declarationOf(stream: string, configs: Configs) {
@@ -116,7 +129,7 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
       return new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already`)
     }
     if (kind === 'stream') throw await join()
-    if (kind === 'queue') throw new KafkaError(Code.invalidTopic, `'${name}' is the name of a queue`)
+    checkNoQueue(context, name)
     const configs = checkedConfigs(topic.configs)
     const partitions = partitionsOf(topic) ?? host.options.partitions ?? 1
     await createTopic(name, { partitions, configs, validateOnly }).catch(async (error: unknown) => {
@@ -188,6 +201,7 @@ export const deleteTopics: Handler<'DeleteTopics'> = async ({ topics, topicNames
     await context.catchUp()
     const topic = name ?? (await findById(topicId))[0]
     const stream = await findStream(context, topic)
+    if (stream.name === VALUE_STORE) throw new KafkaError(Code.policyViolation, VALUE_STORE_IS_RESERVED)
     await context.raw.command({ type: 'deleteStream', stream: stream.name })
     return { name: topic, topicId: topicIdOf(context, stream) }
   }

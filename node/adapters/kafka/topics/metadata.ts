@@ -1,17 +1,28 @@
 /** Metadata, DescribeCluster and FindCoordinator: the brokers, the topics, and where clients should send their requests. */
 
 import { MeshError } from '../../../../wire/errors.ts'
+import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import { mayManage } from '../../../../wire/model/permissions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { bitsOf, Operation } from '../acl-operations.ts'
 import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
-import { attempt, Code, KafkaError } from '../errors.ts'
+import { attempt, Code } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { mapInSlices } from '../slices.ts'
 import { standInsFor } from '../stand-ins.ts'
-import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
-import { checkVisible, mayProduce, permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
+import { type CreateTopic, checkNoQueue, joinAtFirstUse, topicCreator } from './administration.ts'
+import {
+  checkVisible,
+  INTERNAL_TOPICS,
+  isListed,
+  mayProduce,
+  permittedName,
+  topicFinder,
+  topicIdOf,
+  unknownTopic,
+  visibleTopics,
+} from './names.ts'
 
 const GROUP_KEY = 0
 const TRANSACTION_KEY = 1
@@ -27,7 +38,7 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
   if (isAll) await context.catchUp().catch(() => {})
   const [findById, create] = [topicFinder(context), mayCreate ? topicCreator(context) : undefined]
   const found = isAll
-    ? visibleTopics(context)
+    ? visibleTopics(context).filter(([, { name }]) => isListed(name))
     : await mapInSlices(requested, (each) => findTopic(context, each, findById, create))
   const brokers = await liveBrokers(context)
   const [{ replicas }, standIns] = [context.brokers, standInsFor(context)]
@@ -108,7 +119,9 @@ async function streamNamed(
   })
   // Check the permission for the topic again, since the user may have lost it while the replica caught up.
   checkVisible(context, name)
-  if (create !== undefined && view.streamMetadata(name) === undefined) {
+  // A consumer of Redis's keys gets an error that it retries, since the first key creates their store.
+  if (create !== undefined && view.streamMetadata(name) === undefined && name !== VALUE_STORE) {
+    checkNoQueue(context, name)
     await create(name, { configs: {} }).catch((error: unknown) => {
       if (error instanceof MeshError && error.code === 'Conflict') return
       // Log why the topic was not created, because the Metadata response has no field for the reason.
@@ -118,7 +131,11 @@ async function streamNamed(
   }
   if (create !== undefined) await joinAtFirstUse(context, name)
   const stream = view.streamMetadata(name)
-  if (stream === undefined) throw new KafkaError(Code.unknownTopicOrPartition, `there is no topic '${topic}'`)
+  if (stream === undefined) throw unknownTopic(context, topic)
+  if (INTERNAL_TOPICS.includes(name))
+    context.warn("a topic is named like an internal topic of Kafka, but lacks the cluster's state; delete it", {
+      topic,
+    })
   return stream
 }
 

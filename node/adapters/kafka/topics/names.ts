@@ -4,15 +4,27 @@
 
 import { createHash } from 'node:crypto'
 import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
-import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { streamNameProblem, VALUE_STORE } from '../../../../wire/model/names.ts'
 import { missingToAppend, type Need } from '../../../../wire/model/permissions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
+import { reportNameConflict } from '../../shared/names.ts'
 import type { ApiName } from '../codec/types.ts'
 import { Code, KafkaError } from '../errors.ts'
 import { refusal } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
 const TOPIC = /^(?!\.\.?$)[\w.-]{1,249}$/
+
+/**
+ * The topics in which Kafka keeps its own state. They are never created, since a lag monitor would take an empty one
+ * for a cluster without lag. One that exists already is an ordinary topic, so that it can be read and deleted.
+ */
+export const INTERNAL_TOPICS: readonly string[] = ['__consumer_offsets', '__transaction_state', '__share_group_state']
+
+/** Whether listings and pattern subscriptions include the stream. The store of Redis's keys is read only by its name. */
+export function isListed(stream: string): boolean {
+  return stream !== VALUE_STORE
+}
 
 export function streamNameOf(topic: string): string | undefined {
   const name = TOPIC.test(topic) ? encodeName(topic) : undefined
@@ -91,8 +103,15 @@ export async function findStream(context: RequestContext, topic: string, partiti
   if (knownStream(context, topic, partition) === undefined) await context.catchUp()
   const stream = knownStream(context, topic, partition)
   if (stream !== undefined) return stream
+  throw unknownTopic(context, topic, partition)
+}
+
+export function unknownTopic({ host, may }: RequestContext, topic: string, partition = 0): KafkaError {
+  const name = streamNameOf(topic) ?? ''
+  const conflict = reportNameConflict(host, 'kafka', name, 'stream')
+  const cause = conflict !== undefined && may('see', name) ? `: ${conflict}` : ''
   const what = partition === 0 ? 'no' : `no partition ${partition} of the`
-  throw new KafkaError(Code.unknownTopicOrPartition, `there is ${what} topic '${topic}'`)
+  return new KafkaError(Code.unknownTopicOrPartition, `there is ${what} topic '${topic}'${cause}`)
 }
 
 /** The topics that the user may use, sorted. */

@@ -5,7 +5,8 @@ import { featureVersions } from '../../../../wire/features.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import { Protocol, type ProtocolDefaults } from '../../../../wire/model/protocol-defaults.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
-import { AwsError } from '../codec/errors.ts'
+import { reportNameConflict } from '../../shared/names.ts'
+import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
 import { checkDelayChange, firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
@@ -47,6 +48,7 @@ export const createQueue = operation({
     const exists = () => call.host.publicFacts.kindOf(name) === 'queue'
     if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
     const parsed = parseAttributes(name, Attributes)
+    await checkNoStream(call, name)
     try {
       if (!exists() || !(await keepQueue(call.client, call.view, name))) await create(call, name, parsed, tags)
     } catch (error) {
@@ -59,6 +61,14 @@ export const createQueue = operation({
     throw new AwsError('QueueNameExists', `A queue of this name exists with another value of ${difference}.`)
   },
 })
+
+/** The cluster would refuse the queue too, but with an audit line for each retry of the client. */
+async function checkNoStream({ host }: Call, name: string): Promise<void> {
+  if (host.publicFacts.kindOf(name) !== 'stream') return
+  await host.cluster.catchUp()
+  const conflict = reportNameConflict(host, 'sqs', name, 'queue')
+  if (conflict !== undefined) throw invalidParameter(`The queue cannot be created: ${conflict}.`)
+}
 
 async function create(
   call: Call,

@@ -6,6 +6,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { reportNameConflict } from '../../shared/names.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from '../codec/errors.ts'
 import { ACCOUNT, type Call } from '../operation.ts'
 
@@ -83,9 +84,9 @@ export async function queueNamed(call: Call, name: string, need: Need = 'see'): 
   await call.host.cluster.catchUp()
   if (!mayUse(call, name)) checkPermission(call, name, need)
   const settings = call.view.queueInfo(name)
-  if (settings === undefined)
-    throw new AwsError('QueueDoesNotExist', `The specified queue does not exist: ${quoted(name)}.`)
-  return { name, settings }
+  if (settings !== undefined) return { name, settings }
+  const conflict = reportNameConflict(call.host, 'sqs', name, 'queue')
+  throw new AwsError('QueueDoesNotExist', `The specified queue does not exist: ${conflict ?? quoted(name)}.`)
 }
 
 export function queueAt(call: Call, url: string | undefined, need?: Need): Promise<NamedQueue> {

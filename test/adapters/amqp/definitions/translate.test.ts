@@ -279,6 +279,8 @@ describe('streams', () => {
     const file = { queues: [stream('a'), queue('b'), stream('c')], policies: [policy('p', '.*', { 'max-age': '1h' })] }
     const { streams, queues, listed } = await translated(file, current, '/')
     expect([queues, streams]).toMatchObject([[], current.streams])
-    expect(listed.match(/^queue .(?=: it exists already)/gm)).toEqual(['queue a', 'queue b', 'queue c'])
+    expect(listed).toMatch(/^queue a: .* the queue 'a' exists already/m)
+    expect(listed).toMatch(/^queue b: .* the stream 'b' exists already/m)
+    expect(listed).toMatch(/^queue c: it exists already/m)
   })
 })
