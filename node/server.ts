@@ -19,6 +19,7 @@ import {
   type MessagePublisher,
   NodeMetrics,
   type NodeStatus,
+  processDescriber,
 } from './admin/index.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
 import { S3Client } from './bucket/s3/client.ts'
@@ -235,6 +236,7 @@ export class Node {
       ownToken: this.#ownToken,
       isWriteStalled: () => this.#stallDetector.isStalled,
       memoryBytes: () => process.memoryUsage.rss(),
+      describeProcess: processDescriber(config.diskReserveBytes, limit),
       heap: parts.heap,
       durations: metrics,
       onFailed: (failure) => {
@@ -348,9 +350,11 @@ export class Node {
   }
 
   #managementSource(): ManagementSource {
-    const { access, gateway, replica, space } = this.#core
+    const { access, gateway, members, replica, space } = this.#core
     return {
       replica,
+      members,
+      logger: this.config.logger,
       rates: gateway.listings.rates,
       origins: new OriginGuard(this.config),
       hasTls: this.config.tls !== undefined,

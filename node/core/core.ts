@@ -413,6 +413,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       gateway: this.gateway,
       client: this.checkpointing.client,
       isConnected: (peer) => mesh.connected(peer),
+      describeProcess: this.#options.describeProcess,
       status: () => this.report.status(),
     })
   }

@@ -29,6 +29,7 @@ export interface MemberQueriesOptions {
   readonly gateway: Pick<Gateway, 'session' | 'allSessions' | 'closeConnection'>
   readonly client: Pick<FetchClient, 'request'>
   readonly isConnected: (peer: string) => boolean
+  readonly describeProcess: (() => NodeResources['process']) | undefined
   readonly status: () => NodeResources & { readonly memory?: MemoryStatus }
 }
 
@@ -121,7 +122,9 @@ export class MemberQueries implements Members {
     switch (query.kind) {
       case 'resources': {
         const { node, version, diskFreeBytes, diskFull, memoryBytes, memory, sessions, alarms } = status()
+        const process = this.#options.describeProcess?.()
         const measured = {
+          ...(process && { process }),
           ...(diskFreeBytes !== undefined && { diskFreeBytes }),
           ...(memoryBytes !== undefined && { memoryBytes }),
           ...(isNearAlarm(memory) && { nearMemoryAlarm: true }),
@@ -164,11 +167,12 @@ export class MemberQueries implements Members {
     if (session === undefined) return {}
     const { socket, ageMs } = session
     const [address] = addressesOf(socket)
-    const sockets = socket.sharedBy?.size
+    const [sockets, amqp] = [socket.sharedBy?.size, socket.amqp]
     return {
       protocol: protocolOf(socket),
       ...(address && { address }),
       ...(sockets !== undefined && { sockets }),
+      ...(amqp && { amqp }),
       ageMs,
     }
   }

@@ -1,6 +1,7 @@
 /** The dependencies of a node's core: clock, disk, network and settings. The simulator passes simulated ones. */
 
 import type { Clock } from '../../raft/index.ts'
+import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { AdapterStatus } from '../admin/index.ts'
 import type { ObjectStore } from '../bucket/store.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -41,6 +42,8 @@ export interface NodeCoreOptions {
   readonly isWriteStalled?: () => boolean
   /** The memory use of the process. Default: not measured. */
   readonly memoryBytes?: () => number
+  /** Describes the process for the list of members. Default: no description. */
+  readonly describeProcess?: () => NodeResources['process']
   /** Measures the heap of the process. Without it, the node never raises the memory alarm. */
   readonly heap?: HeapWatch | undefined
   /** Records the latencies from publish to confirm, and from delivery to acknowledgement. Default: not recorded. */

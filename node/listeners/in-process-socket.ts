@@ -23,6 +23,7 @@ export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy'> {
   readonly accessKeyId?: string | undefined
   /** The user whose SCRAM proof an adapter has verified. It replaces the credentials in the `hello` frame. */
   readonly verifiedUser?: FrameSocket['verifiedUser']
+  readonly describeAmqp?: (() => FrameSocket['amqp']) | undefined
   /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number
   /** Calls back each time that the send buffer is empty. Returns a function that removes the handler. */
@@ -110,6 +111,10 @@ export class InProcessSocket implements FrameSocket {
 
   get sharedBy(): FrameSocket['sharedBy'] {
     return this.#remote?.sharedBy
+  }
+
+  get amqp(): FrameSocket['amqp'] {
+    return this.#remote?.describeAmqp?.()
   }
 
   get verifiedUser(): FrameSocket['verifiedUser'] {

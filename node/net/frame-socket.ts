@@ -10,6 +10,7 @@ import { FrameWriter, VIEW_BYTES_MIN } from '../../client/ws/frame-writer.ts'
 import { readSmallFrames } from '../../client/ws/read-small-frames.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import { type ByteParts, joinParts } from '../../wire/collections/byte-parts.ts'
+import type { SocketDetails } from '../../wire/model/management/member.ts'
 
 /** The time that the other end has to answer a close, milliseconds. */
 const CLOSE_MS = 1_000
@@ -40,6 +41,8 @@ export interface FrameSocket {
   readonly port?: number | undefined
   /** If an adapter lets several TCP connections share this socket, the connections that are open. */
   readonly sharedBy?: ReadonlySet<NetSocket> | undefined
+  /** The present state of the AMQP connection that an adapter serves through this socket. */
+  readonly amqp?: SocketDetails['amqp']
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
   /** The name of the adapter at the other end. Undefined if the other end is a user of the SDK. */

@@ -86,7 +86,7 @@ class AmqpHandler implements ProtocolHandler {
 
   #open(socket: Socket): void {
     const { config, isDiskFull, largeBodies, logIn, memoryLevel, requestBudget } = this.#host
-    const connection = new AmqpConnection(socket, {
+    const connection: AmqpConnection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
       serverProperties: this.#serverProperties,
@@ -101,7 +101,8 @@ class AmqpHandler implements ProtocolHandler {
         const line = { by: user, from: socket.remoteAddress, action: 'openVirtualHost', subject: name }
         return openVirtualHost(this.#host, name, user, () => logAudit(config.logger, { ...line, result: 'Forbidden' }))
       },
-      connect: (login, name) => logIn(socket, login, name),
+      connect: (login, name) =>
+        logIn(socket, login, name, { describeAmqp: () => connection.describe('encrypted' in socket) }),
     })
     if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#poll())
     this.#connections.add(connection)

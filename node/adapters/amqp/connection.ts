@@ -9,6 +9,7 @@
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import type { SocketDetails } from '../../../wire/model/management/member.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import { every } from '../../base/clock.ts'
@@ -125,6 +126,13 @@ export class AmqpConnection {
     this.#negotiation = this.#negotiate()
     this.#cancelTimer = clock.setTimer(options.handshakeTimeoutMs, () => this.#stream.terminate())
     this.#negotiation.start()
+  }
+
+  describe(hasTls: boolean): SocketDetails['amqp'] {
+    if (this.#agreement === undefined) return undefined
+    const { host, properties } = this.#agreement
+    const isBlocked = this.#blockedAt !== undefined
+    return { virtualHost: host.name, channels: this.#channels.size, isBlocked, hasTls, properties }
   }
 
   unblock(): void {

@@ -18,6 +18,9 @@ const FRAME_MIN = 4096
 const HEARTBEAT_SECONDS = 60
 /** A client's connection name, library name and library version are each truncated to this length. */
 const NAME_CHARS_MAX = 70
+/** The client properties that the management API shows, and the length to which each is truncated. */
+const SHOWN_PROPERTIES = ['connection_name', 'product', 'version', 'platform']
+const PROPERTY_CHARS_MAX = 255
 
 /** The result of the handshake. */
 export interface Agreement {
@@ -25,6 +28,7 @@ export interface Agreement {
   readonly login: Login
   readonly host: Namespace
   readonly channelMax: number
+  readonly properties: Readonly<Record<string, string>>
   /** The client understands `connection.blocked`. */
   readonly supportsBlocked: boolean
   /** The client expects `basic.cancel` when a consumer's queue is deleted. */
@@ -139,6 +143,7 @@ export class Negotiation {
       login: this.#login,
       host,
       channelMax: this.#channelMax,
+      properties: shownProperties(this.#properties),
       supportsBlocked: this.#can('connection.blocked'),
       supportsCancelNotify: this.#can('consumer_cancel_notify'),
     })
@@ -159,6 +164,15 @@ function nameOf(properties: Table): string {
   const library = [product, version].map((text) => (typeof text === 'string' ? text.slice(0, NAME_CHARS_MAX) : ''))
   const about = [library.join(' ').trim(), 'AMQP'].filter((text) => text !== '').join(', ')
   return typeof name === 'string' && name !== '' ? `${name.slice(0, NAME_CHARS_MAX)} (${about})` : about
+}
+
+function shownProperties(properties: Table): Record<string, string> {
+  const shown: Record<string, string> = {}
+  for (const name of SHOWN_PROPERTIES) {
+    const value = properties[name]
+    if (typeof value === 'string') shown[name] = value.slice(0, PROPERTY_CHARS_MAX)
+  }
+  return shown
 }
 
 function fieldOf(value: Value | undefined, name: string): Value | undefined {

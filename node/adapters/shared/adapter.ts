@@ -8,6 +8,7 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
+import type { SocketDetails } from '../../../wire/model/management/member.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Need } from '../../../wire/model/permissions.ts'
 import type { Access } from '../../auth/access.ts'
@@ -91,6 +92,12 @@ export interface Coordinator {
   watch(group: string, onChange: () => void): () => void
 }
 
+export interface LoginOptions {
+  readonly limitsOutput?: boolean
+  /** Describes an AMQP connection for the list of connections. */
+  readonly describeAmqp?: () => SocketDetails['amqp']
+}
+
 export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly config: NodeConfig
   readonly options: Omit<Options, 'listen'>
@@ -130,12 +137,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * The socket's unsent bytes count toward the gateway's limit on unread output for this client. An adapter that limits
    * its output itself turns that off with `limitsOutput`.
    */
-  readonly logIn: (
-    socket: Socket,
-    login: Login | ScramLogin,
-    name: string,
-    options?: { limitsOutput: boolean },
-  ) => Promise<Client>
+  readonly logIn: (socket: Socket, login: Login | ScramLogin, name: string, options?: LoginOptions) => Promise<Client>
   /**
    * Waits until the node knows the cluster's users. Then resolves with a function that returns a user's SCRAM verifier.
    * Rejects with MeshError `NoQuorum`.

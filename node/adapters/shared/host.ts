@@ -8,7 +8,7 @@ import { backgroundClock } from '../../base/clock.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
-import type { AdapterHost, AdapterList } from './adapter.ts'
+import type { AdapterHost, AdapterList, LoginOptions } from './adapter.ts'
 import { credentialsOf, type Login, type ScramLogin } from './login.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { RequestBudget } from './request-budget.ts'
@@ -94,9 +94,10 @@ async function logIn(
   socket: Socket,
   login: Login | ScramLogin,
   name: string,
-  { limitsOutput = false } = {},
+  { limitsOutput = false, describeAmqp }: LoginOptions = {},
 ): Promise<Client> {
   const remote = limitsOutput ? { ...unbuffered(socket.remoteAddress), port: socket.remotePort } : remoteOf(socket)
+  Object.assign(remote, { describeAmqp })
   // Wait before checking the login, because a node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
   if ('verifier' in login) {

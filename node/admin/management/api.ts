@@ -9,7 +9,9 @@ import { setTimeout } from 'node:timers/promises'
 import { columnsOf } from './columns.ts'
 import { ApiError, notAuthenticated, notFound, unavailable } from './errors.ts'
 import { readJson, sendReply } from './forward.ts'
+import { arranged, type Named } from './lists.ts'
 import { logIn } from './login.ts'
+import { RegexFilter } from './regex-filter.ts'
 import { RowList, sendList, sendValue } from './response.ts'
 import { Routes, segmentsOf } from './routes.ts'
 import { ScanLimiter } from './scan-limiter.ts'
@@ -21,6 +23,10 @@ import type { ManagedNode } from './source.ts'
  */
 const READY_POLLS = 30
 const POLL_MS = 50
+/** Some monitors send their password only if the challenge has RabbitMQ's realm. */
+const CHALLENGE = 'Basic realm="RabbitMQ Management", charset="UTF-8"'
+/** The lists of the session routes that RabbitMQ paginates. */
+const PAGINATED = /^\/api\/(users|exchanges(\/[^/]+)?)\/?$/
 
 export function isManagementPath(path: string): boolean {
   return path === '/api' || path.startsWith('/api/')
@@ -28,7 +34,8 @@ export function isManagementPath(path: string): boolean {
 
 export class ManagementApi {
   readonly #node: ManagedNode
-  readonly #routes = new Routes()
+  readonly #regexes = new RegexFilter()
+  readonly #routes = new Routes(this.#regexes)
   readonly #scans = new ScanLimiter()
   /**
    * Limits the concurrent requests that run in a session of their caller. `#scans` limits those that read all queues.
@@ -45,7 +52,7 @@ export class ManagementApi {
       await this.#serve(url, request, response)
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
-      if (error.status === 401) response.setHeader('WWW-Authenticate', 'Basic realm="meshmq", charset="UTF-8"')
+      if (error.status === 401) response.setHeader('WWW-Authenticate', CHALLENGE)
       sendValue(response, error.status, error.body)
     }
   }
@@ -54,10 +61,12 @@ export class ManagementApi {
     const segments = segmentsOf(url.pathname)
     const method = request.method === 'HEAD' ? 'GET' : (request.method ?? '')
     const route = this.#routes.find(segments)
-    const reads = route !== undefined && method === 'GET' ? route.reads : 'session'
+    const remove = method === 'DELETE' ? route?.remove : undefined
+    const reads = route !== undefined && (method === 'GET' || remove !== undefined) ? route.reads : 'session'
     const sessionRoutes = reads === 'session' ? await this.#node.source.sessionRoutes() : undefined
     if (sessionRoutes !== undefined) {
-      checkMethod(url.pathname, method, [...(route ? ['GET'] : []), ...sessionRoutes.methodsFor(segments)], response)
+      const own = route === undefined ? [] : route.remove ? ['GET', 'DELETE'] : ['GET']
+      checkMethod(url.pathname, method, [...own, ...sessionRoutes.methodsFor(segments)], response)
     }
     const { socket } = request
     const local = { host: socket.localAddress ?? '', port: socket.localPort ?? 0 }
@@ -72,9 +81,13 @@ export class ManagementApi {
       if (sessionRoutes !== undefined) {
         const body = await readJson(request, segments[0] === 'definitions' && this.#node.access.may(user, 'admin'))
         const fields = { method, segments, user: user.kind === 'user' ? user.name : '', query, body }
-        return await sendReply(response, await sessionRoutes.serve(fields, credentials, socket.remoteAddress), select)
+        const reply = await sessionRoutes.serve(fields, credentials, socket.remoteAddress)
+        if (reply.rows === undefined || !PAGINATED.test(url.pathname)) return await sendReply(response, reply, select)
+        return await sendList(response, await arranged([...reply.rows] as Named[], query, this.#regexes), select)
       }
-      const value = await route!.handle({ ...this.#node, user, query, local })
+      const call = { ...this.#node, user, query, local, address: socket.remoteAddress }
+      if (remove !== undefined) return await remove(call).then(() => sendReply(response, { status: 204 }, select))
+      const value = await route!.handle(call)
       if (value instanceof RowList) await sendList(response, value, select)
       else sendValue(response, 200, select(value as object))
     }

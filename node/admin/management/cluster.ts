@@ -4,6 +4,7 @@ import { tagsOf } from '../../../wire/model/management/user-tags.ts'
 import { parseHostPort } from '../../config/address.ts'
 import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
+import type { Named } from './lists.ts'
 import { visitAll } from './slices.ts'
 import type { Call } from './source.ts'
 import { depthFields, messageStats, QueueTotals } from './stats.ts'
@@ -14,6 +15,7 @@ import { View } from './view.ts'
  * they use.
  */
 export const RABBITMQ_VERSION = '3.13.0'
+const UINT32_MAX = 2 ** 32 - 1
 
 interface Listener {
   readonly node: string
@@ -78,7 +80,7 @@ export function listenersOf({ local, report, source: { hasTls: tls } }: Call): L
 }
 
 /** Serves `/api/vhosts`: a row with message totals for each of the user's virtual hosts, or only for the named one. */
-export async function virtualHosts(call: Call, only?: string): Promise<object[]> {
+export async function virtualHosts(call: Call, only?: string): Promise<Named[]> {
   const view = new View(call)
   if (only !== undefined) view.checkHost(only)
   const hosts = new Map((only === undefined ? await view.hosts() : [only]).map((name) => [name, new QueueTotals()]))
@@ -99,17 +101,41 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
   })
 }
 
-/** Only this node's row has memory and disk usage, since a node does not know those of the others. */
-export function nodes(call: Call, only?: string): object[] {
+/**
+ * rabbitmqadmin 2 cannot decode a node that lacks one of its fields, or has a number beyond 32 bits in some. So the
+ * figures that a member does not report are 0, like those that only Erlang has.
+ */
+export async function nodes(call: Call, only?: string): Promise<object[]> {
   if (!call.access.may(call.user, 'observe')) throw notPermitted('Not monitor user')
-  const { diskFreeBytes, diskFull, memory, memoryBytes, node } = call.report.status()
-  const own = { mem_used: memoryBytes, disk_free: diskFreeBytes, disk_free_alarm: diskFull }
   const members = membersOf(call).filter(({ id }) => only === undefined || id === only)
   if (only !== undefined && members.length === 0) throw notFound()
-  // RabbitMQ lists network partitions in `partitions`. The list is always empty here, since Raft prevents a split
-  // brain.
-  const common = (id: string) => ({ type: 'disc', partitions: [], mem_alarm: memory?.raisedBy.includes(id) === true })
-  return members.map(({ id, connected }) => ({ name: id, running: connected, ...common(id), ...(id === node && own) }))
+  const resources = await call.source.members.resources()
+  const { memory } = call.report.status()
+  return members.map(({ id, connected }) => {
+    const { diskFreeBytes, diskFull = false, memoryBytes, process } = resources.find(({ node }) => node === id) ?? {}
+    return {
+      name: id,
+      running: connected,
+      type: 'disc',
+      // RabbitMQ lists network partitions here. The list is always empty, since Raft prevents a split brain.
+      partitions: [],
+      mem_used: memoryBytes,
+      mem_limit: process?.memoryLimitBytes ?? 0,
+      mem_alarm: memory?.raisedBy.includes(id) === true,
+      disk_free: diskFreeBytes,
+      disk_free_limit: process?.diskReserveBytes ?? 0,
+      disk_free_alarm: diskFull,
+      uptime: Math.min(process?.uptimeMs ?? 0, UINT32_MAX),
+      os_pid: String(process?.pid ?? 0),
+      processors: process?.processors ?? 0,
+      fd_total: Math.min(process?.descriptorsMax ?? 0, UINT32_MAX),
+      proc_total: 0,
+      run_queue: 0,
+      rates_mode: 'basic',
+      enabled_plugins: ['rabbitmq_management'],
+      being_drained: false,
+    }
+  })
 }
 
 export function whoami({ access, user, source }: Call): object {

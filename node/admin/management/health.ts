@@ -20,9 +20,14 @@ const protocolAliases: Readonly<Record<string, string>> = {
 }
 
 /** Passes if the node is a member, knows a leader and has caught up with it. */
-export function inService({ report }: Call): object {
+export function inService(call: Call): object {
+  return checkInService(call, {})
+}
+
+/** `details` has the fields without which rabbitmqadmin 2 cannot decode the failure of the calling check. */
+function checkInService({ report }: Call, details: object): object {
   const { reason } = report.ready()
-  if (reason !== undefined) throw checkFailed(reason)
+  if (reason !== undefined) throw checkFailed(reason, details)
   return ok
 }
 
@@ -47,22 +52,27 @@ export function localAlarms({ report }: Call): object {
  * Checks the alarms of the whole cluster. It also fails if this node is not in service, since the node's knowledge
  * may then be outdated.
  */
-export function alarms(call: Call): object {
-  const { diskFull, memory, node } = call.report.status()
-  const ofDisks = diskFull || call.source.isDiskShort() ? [diskAlarm(diskFull ? node : undefined)] : []
+export async function alarms(call: Call): Promise<object> {
+  const { diskFull, memory } = call.report.status()
+  const ofDisks = diskFull || call.source.isDiskShort() ? (await nodesWithFullDisks(call)).map(diskAlarm) : []
   const all = [...ofDisks, ...memoryAlarms(memory)]
-  if (all.length === 0) return inService(call)
+  if (all.length === 0) return checkInService(call, { alarms: [] })
   throw checkFailed('There are alarms in effect in the cluster', { alarms: all })
 }
 
-export function nodeHealth(call: Call, id: string): object {
+export function nodeHealth(call: Call, id: string): Promise<object> {
   const member = call.report.status().members.find((each) => each.id === id)
   if (member === undefined) throw notFound()
   if (!member.connected) throw checkFailed(`${id} is not reachable`)
   return alarms(call)
 }
 
-function diskAlarm(node: string | undefined): object {
+async function nodesWithFullDisks({ source }: Call): Promise<string[]> {
+  const ids = (await source.members.resources()).flatMap(({ node, diskFull }) => (diskFull ? node : []))
+  return ids.length > 0 ? ids : ['unknown']
+}
+
+function diskAlarm(node: string): object {
   return { node, resource: 'disk space' }
 }
 
@@ -85,7 +95,7 @@ export function aliveness(call: Call, vhost: string): object {
  * (`NodeStatus.doubt`) do not count toward the majority, but only the leader knows which those are.
  */
 export function quorumCritical(call: Call): object {
-  inService(call)
+  checkInService(call, { queues: [] })
   const { member, members, node } = call.report.status()
   if (member !== 'voter') return ok
   const voters = members.filter(({ role }) => role === 'voter')
@@ -108,7 +118,9 @@ export function protocolListener(call: Call, names: string): object {
   const protocols = listenersOf(call).map(({ protocol }) => protocol)
   const wanted = names.toLowerCase().split(',')
   const missing = wanted.filter((name) => !protocols.includes(protocolAliases[name] ?? name))
-  if (missing.length > 0) throw checkFailed('No active listener', { missing, protocols })
+  // `missing` is a string in RabbitMQ 3.13, which rabbit-hole requires. Version 4.1 takes several names, and has a list.
+  if (missing.length > 0)
+    throw checkFailed('No active listener', { missing: wanted.length > 1 ? missing : missing[0], protocols })
   return { ...ok, protocols }
 }
 

@@ -1,38 +1,56 @@
 /**
- * The routes below `/api/` that are answered from the local replica. A `*` in a route matches one path segment, which
- * is passed to the handler.
+ * The routes below `/api/` that need no session: the local replica and the members answer them. A `*` in a route
+ * matches one path segment, which is passed to the handler.
  */
 import { nodes, overview, RABBITMQ_VERSION, virtualHosts, whoami } from './cluster.ts'
+import { closeConnections, listConnections, showConnection } from './connections.ts'
 import { badRequest } from './errors.ts'
 import * as health from './health.ts'
+import { arranged } from './lists.ts'
 import { listQueues, showQueue } from './queues.ts'
-import { RegexFilter } from './regex-filter.ts'
+import type { RegexFilter } from './regex-filter.ts'
 import { RowList } from './response.ts'
 import type { Call } from './source.ts'
 
-/** What a route reads: only this node's status, a part of the replicated state, or all queues. */
+/** What a route reads: only this node's status, a part of the replicated state, or all queues or connections. */
 export type Reads = 'node' | 'state' | 'all queues'
 
+type Remover = (call: Call, ...segments: string[]) => Promise<void>
 type Handler = (call: Call, ...segments: string[]) => object | string | Promise<object>
 
 export interface Route {
   readonly reads: Reads
   /** Serves a request and returns the body of the response. Throws or rejects with ApiError. */
   readonly handle: (call: Call) => ReturnType<Handler>
+  /** Serves the method DELETE, if the route has it. Rejects with ApiError. */
+  readonly remove: ((call: Call) => Promise<void>) | undefined
 }
 
 /** A request is served by the first route that matches its path. */
-function routeTable(regexes: RegexFilter): readonly (readonly [path: string, reads: Reads, handler: Handler])[] {
+function routeTable(
+  regexes: RegexFilter,
+): readonly (readonly [path: string, reads: Reads, handler: Handler, remove?: Remover])[] {
+  const connections = async (call: Call, selection = {}) =>
+    arranged(await listConnections(call, selection), call.query, regexes)
   return [
     ['overview', 'all queues', overview],
     ['queues', 'all queues', (call) => listQueues(call, regexes)],
     ['queues/detailed', 'all queues', (call) => listQueues(call, regexes)],
     ['queues/*', 'all queues', (call, vhost) => listQueues(call, regexes, vhost)],
     ['queues/*/*', 'state', showQueue],
-    ['vhosts', 'all queues', async (call) => new RowList(await virtualHosts(call))],
+    ['vhosts', 'all queues', async (call) => arranged(await virtualHosts(call), call.query, regexes)],
     ['vhosts/*', 'all queues', async (call, vhost) => (await virtualHosts(call, vhost))[0]!],
-    ['nodes', 'node', (call) => new RowList(nodes(call))],
-    ['nodes/*', 'node', (call, id) => nodes(call, id)[0]!],
+    ['vhosts/*/connections', 'all queues', (call, vhost) => connections(call, { vhost })],
+    ['connections', 'all queues', (call) => connections(call)],
+    ['connections/*', 'state', showConnection, (call, name) => closeConnections(call, { name })],
+    [
+      'connections/username/*',
+      'all queues',
+      (call, user) => connections(call, { user }),
+      (call, user) => closeConnections(call, { user }),
+    ],
+    ['nodes', 'node', async (call) => new RowList(await nodes(call))],
+    ['nodes/*', 'node', async (call, id) => (await nodes(call, id))[0]!],
     ['whoami', 'node', whoami],
     ['cluster-name', 'node', ({ report }) => ({ name: report.status().clusterName })],
     ['version', 'node', () => RABBITMQ_VERSION],
@@ -57,9 +75,13 @@ function routeTable(regexes: RegexFilter): readonly (readonly [path: string, rea
 }
 
 export class Routes {
-  readonly #table = routeTable(new RegexFilter()).map(([path, reads, handler]) => {
-    return { words: path.split('/'), reads, handler }
-  })
+  readonly #table
+
+  constructor(regexes: RegexFilter) {
+    this.#table = routeTable(regexes).map(([path, reads, handler, remove]) => {
+      return { words: path.split('/'), reads, handler, remove }
+    })
+  }
 
   find(segments: readonly string[]): Route | undefined {
     const route = this.#table.find(
@@ -67,7 +89,12 @@ export class Routes {
     )
     if (route === undefined) return undefined
     const parameters = segments.filter((_, i) => route.words[i] === '*')
-    return { reads: route.reads, handle: (call) => route.handler(call, ...parameters) }
+    const { reads, handler, remove } = route
+    return {
+      reads,
+      handle: (call) => handler(call, ...parameters),
+      remove: remove && ((call) => remove(call, ...parameters)),
+    }
   }
 }
 

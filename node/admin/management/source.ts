@@ -1,13 +1,25 @@
 /** What the management API reads from its node, and what a route knows about a request. */
 
-import type { HistoryRow, QueueRates } from '../../../wire/frames/queries.ts'
+import type { ConnectionRow, HistoryRow, QueueRates } from '../../../wire/frames/queries.ts'
+import type { NodeResources } from '../../../wire/model/management/member.ts'
 import type { Access, Credentials, User } from '../../auth/access.ts'
+import type { Logger } from '../../logging/logger.ts'
 import type { Machine } from '../../machine/index.ts'
 import type { AdminSource } from '../source.ts'
 
 export interface ManagementSource {
   /** The node's replica of the state. The routes in this folder only read it. */
   readonly replica: { readonly machine: Machine }
+  /** Asks the members for what only they know. */
+  readonly members: {
+    resources(): Promise<NodeResources[]>
+    /** Adds the details of each row's socket, if its node answers. */
+    describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
+    /** Closes a session's connection. Rejects with MeshError. */
+    close(session: number): Promise<void>
+  }
+  /** Receives the audit log. */
+  readonly logger: Logger
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
   readonly origins: { accepts(origin: string, host?: string): boolean }
@@ -61,6 +73,8 @@ export interface ManagedNode {
 export interface Call extends ManagedNode {
   readonly user: User
   readonly query: URLSearchParams
+  /** The caller's IP address. */
+  readonly address: string | undefined
   /** The address and port at which the request arrived. */
   readonly local: { readonly host: string; readonly port: number }
 }

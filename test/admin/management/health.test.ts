@@ -49,6 +49,8 @@ it('measures rates on a node without clients, and reports the loss of one node a
     expect([status, body]).toEqual([503, { error: 'service_unavailable', reason: 'no leader is known' }])
   }
   expect((await api('health/checks/local-alarms')).status).toBe(200)
+  expect((await api('health/checks/alarms')).body.alarms).toEqual([])
+  expect((await api('health/checks/node-is-quorum-critical')).body.queues).toEqual([])
 })
 
 it('reports a full disk and the connection limit', async () => {
@@ -80,6 +82,7 @@ it('checks listeners and the certificate', async () => {
   expect(await check('port-listener/1')).toMatchObject({ code: 503, reason: 'No active listener', missing: 1 })
   expect(await check('protocol-listener/amqps,https')).toMatchObject({ code: 200 })
   expect(await check('protocol-listener/amqps,mqtt')).toMatchObject({ code: 503, missing: ['mqtt'] })
+  expect(await check('protocol-listener/mqtt')).toMatchObject({ code: 503, missing: 'mqtt' })
   expect(await check('certificate-expiration/5/weeks')).toEqual({ code: 200, status: 'ok' })
   expect(await check('certificate-expiration/2/months')).toMatchObject({ code: 503, expired: [{ node: 'n1' }] })
 })

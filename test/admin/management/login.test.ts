@@ -14,7 +14,7 @@ it('accepts only guest on an open cluster, and no foreign web page', async () =>
   const statusWith = async (headers: Record<string, string>) => (await api({ headers })).status
   expect(await api({ auth: null })).toMatchObject({
     status: 401,
-    headers: { 'www-authenticate': expect.stringMatching(/^Basic /) },
+    headers: { 'www-authenticate': expect.stringMatching(/^Basic realm="RabbitMQ Management"/) },
   })
   expect(await api({ auth: 'guest:wrong' })).toMatchObject({
     status: 401,

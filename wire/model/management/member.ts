@@ -20,6 +20,21 @@ export interface NodeResources {
   readonly sessions?: number
   /** Alerts about the member, for people to read. */
   readonly alarms?: readonly string[]
+  /** The member's process and its limits. Nodes of 0.6.0 and earlier omit it. */
+  readonly process?: {
+    /** The process id. */
+    readonly pid: number
+    /** The time since the node started, milliseconds. */
+    readonly uptimeMs: number
+    /** The number of CPU cores that the process may use. */
+    readonly processors: number
+    /** The limit of open files, or 0 if it is unknown. */
+    readonly descriptorsMax: number
+    /** The memory of the container, or else of the machine. */
+    readonly memoryLimitBytes: number
+    /** The node's option `diskReserveBytes`. */
+    readonly diskReserveBytes: number
+  }
 }
 
 /**
@@ -35,6 +50,19 @@ export interface SocketDetails {
   readonly sockets?: number
   /** The time since the client connected to this node, milliseconds. */
   readonly ageMs?: number
+  /** Only for an AMQP connection that has finished its handshake. Nodes of 0.6.0 and earlier omit it. */
+  readonly amqp?: {
+    /** The name of the connection's virtual host. */
+    readonly virtualHost: string
+    /** The number of open channels. */
+    readonly channels: number
+    /** Whether publishing is blocked by a full disk or by the memory alarm. */
+    readonly isBlocked: boolean
+    /** Whether the connection uses TLS. */
+    readonly hasTls: boolean
+    /** The client properties `connection_name`, `product`, `version` and `platform`, up to 255 characters of each. */
+    readonly properties: Readonly<Record<string, string>>
+  }
 }
 
 export type MemberQuery =

@@ -181,7 +181,7 @@ export class Queues {
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
       // Either the queue has been deleted since, or an in-memory Redis key has the name. A second try tells which.
-      if (this.#publicFacts.kindOf(command.queue) === undefined) return await this.#raw.command(command)
+      if (this.#publicFacts.kindOf(command.queue) === undefined) return void (await this.#raw.command(command))
       await this.#join(command.queue, settings)
       await this.#compare(queue, settings)
       const isGone =
