@@ -222,6 +222,17 @@ describe('a name that the other kind of object has', () => {
       await expect((await channel()).assertQueue(name, options)).rejects.toThrow(/406.*a Redis list in memory/)
   })
 
+  it("is explained to a Redis client, except among Redis's own keys", async () => {
+    const [redis, topic, queue, own] = [redisAt(mesh()), newName(), newName(), newName()]
+    await createTopic(topic)
+    await (await channel()).assertQueue(queue)
+    await expect(redis.rpush(topic, 'x')).rejects.toThrow(`${RULE}, and the stream '${topic}' exists already`)
+    await expect(redis.xadd(queue, '*', 'a', 'b')).rejects.toThrow(`${RULE}, and the queue '${queue}' exists already`)
+    expect(linesAbout(topic)).toMatchObject([{ message: RULE, protocol: 'redis' }])
+    await redis.xadd(own, '*', 'a', 'b')
+    await expect(redis.rpush(own, 'x')).rejects.toThrow(/^WRONGTYPE .* wrong kind of value$/)
+  })
+
   it('is free in a virtual host', async () => {
     const name = newName()
     await createTopic(name)

@@ -2,6 +2,7 @@
 import process from 'node:process'
 import amqp from 'amqplib'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { type Client, connect } from '../../../client/index.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -12,6 +13,7 @@ const ignore = () => {}
 const audit: object[] = []
 const warn = (message: string, fields = {}) => void (message === 'audit' && audit.push(fields))
 let mesh: LoopbackMesh
+let sdk: Client
 
 const tokenOf = (user: string) => `the-token-of-the-user-${user}-in-this-test`
 const api = (user: string, path: string, method = 'GET') =>
@@ -34,14 +36,19 @@ async function open(user: string, node: string, label: string, vhost = '/') {
 beforeAll(async () => {
   const logger = { debug: ignore, info: ignore, error: ignore, warn }
   mesh = await LoopbackMesh.start({ ...WITH_AMQP, tokens: [TOKEN], logger })
-  const { admin } = await mesh.client('n1', { token: TOKEN, name: 'not AMQP' })
+  // This client stays connected, and must not be listed.
+  sdk = await connect({ servers: [mesh.url('n1')], token: TOKEN, name: 'not AMQP', logger: false })
+  const { admin } = sdk
   await admin.addVirtualHost('shop')
   const queues = ['#']
   const users = { operator: { manage: true }, monitor: { observe: true }, ann: { queues }, anne: { queues } }
   for (const [user, rights] of Object.entries(users))
     await admin.setUser(user, { rights, tokens: { main: tokenOf(user) } })
 })
-afterAll(() => mesh.close())
+afterAll(async () => {
+  await sdk.close()
+  await mesh.close()
+})
 
 it('lists the AMQP connections of all nodes, by virtual host, user, name and page', async () => {
   const [startMs, label] = [Date.now(), 'billing (blue) '.repeat(10)]

@@ -1,8 +1,11 @@
 /** Builds the replies of applied commands. A failure here must not look as if a write had not been applied. */
 import { MeshError } from '../../../../wire/errors.ts'
+import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { isRead, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { errorOf, wrongType } from '../../../keyspace/base/errors.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import { reportNameConflict } from '../../shared/names.ts'
+import type { SessionView } from '../../shared/session-view.ts'
 import type { Answer, Connection } from '../command.ts'
 import { UnknownOutcome } from './frames.ts'
 import type { PlannedAnswer, Step } from './planner.ts'
@@ -73,12 +76,28 @@ function redeliversOffloaded({ login, services }: Connection, operations: readon
   )
 }
 
-/** Returns the WRONGTYPE error, with the cause if one of the keys is a queue or stream that Redis cannot use at all. */
+/** Returns the WRONGTYPE error, with the cause if one of the keys is a queue or stream that Redis cannot use in this way. */
 function wrongTypeOf({ login, services }: Connection, operations: readonly Operation[]): ErrorReply {
   const view = login.raw && services.host.viewOf(login.raw.session)
   for (const name of operations.flatMap(namesOf)) {
     const cause = view?.whyUnusable(name)
     if (cause !== undefined) return new ErrorReply(`${wrongType.text}: '${name}' is ${cause}, which Redis cannot use`)
   }
-  return wrongType
+  const write = view && operations.find((each) => writesForeignKind(view, each))
+  const conflict =
+    write && reportNameConflict(services.host, 'redis', write.name, write.type === 'push' ? 'queue' : 'stream')
+  return conflict === undefined ? wrongType : new ErrorReply(`${wrongType.text}: ${conflict}`)
+}
+
+/**
+ * Whether the operation pushes to a stream, or appends to a queue, that another protocol has created. Among Redis's own
+ * keys, the error keeps Redis's exact text.
+ */
+function writesForeignKind(view: SessionView, { type, name }: Operation): boolean {
+  if (type === 'push') {
+    const stream = view.streamMetadata(name)
+    return stream !== undefined && ((stream.protocol ?? Protocol.redis) !== Protocol.redis || stream.config !== '')
+  }
+  const queue = type === 'append' || type === 'createGroup' ? view.queueInfo(name) : undefined
+  return (queue?.amqp ?? queue?.protocol) !== undefined
 }
