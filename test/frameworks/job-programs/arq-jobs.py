@@ -3,8 +3,9 @@
 import asyncio, os, subprocess, sys
 from arq import Worker, create_pool
 from arq.connections import RedisSettings
+from redis.asyncio.client import Pipeline
 
-JOBS = 400
+JOBS, LATE_CLAIMS = 400, 5
 settings = RedisSettings.from_dsn(os.environ['REDIS'])
 
 
@@ -13,13 +14,31 @@ async def square(context, number):
     return number * number
 
 
+async def delay_claims():
+    """Holds back the EXEC of this worker's first claims, until another worker has finished the job."""
+    pool, execute, left = await create_pool(settings), Pipeline.execute, LATE_CLAIMS
+
+    async def execute_late(pipeline):
+        nonlocal left
+        if pipeline.watching and left > 0:
+            left -= 1
+            (_, key, *_), _ = pipeline.command_stack[0]
+            while not await pool.exists(key.replace('in-progress', 'result')):
+                pass
+        return await execute(pipeline)
+
+    Pipeline.execute = execute_late
+
+
 async def work():
+    if sys.argv[1] == 'slow':
+        await delay_claims()
     await Worker([square], redis_settings=settings, burst=True, poll_delay=0.01).main()
 
 
 async def main():
     pool = await create_pool(settings)
-    workers = [subprocess.Popen([sys.executable, __file__, 'worker'], stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(3)]
+    workers = [subprocess.Popen([sys.executable, __file__, kind], stdin=subprocess.PIPE, stdout=subprocess.PIPE) for kind in ('slow', 'fast', 'fast')]
     try:
         jobs = [await pool.enqueue_job('square', number) for number in range(JOBS)]
         for worker in workers:
