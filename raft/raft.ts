@@ -62,7 +62,7 @@ export class Raft {
     if (state.isRecordingDoubt || !this.#isForUs(message) || this.#isFromImpostor(message)) return
     if (message.type === 'voteRequest' && state.role === 'leader') notifyRemoved(state, message)
     if (message.term > state.term && !this.#adoptTerm(message)) return
-    // A read request is handled even if its term is stale, since the result depends only on the current state.
+    // A read request is handled even if its term is stale, since a round of heartbeats can confirm it.
     if (message.term < state.term && message.type !== 'readRequest') follower.respondToStale(state, message)
     else this.#handle(message)
   }

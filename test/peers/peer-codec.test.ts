@@ -88,6 +88,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ ...typed('heartbeat'), ...addressing, commit: index, round: index, trusted: index }),
   fc.record({ ...typed('heartbeatResponse'), ...addressing, round: index, doubt: index }),
   fc.record({ ...typed('readRequest'), ...addressing, requestId: index }),
+  fc.record({ ...typed('readRequest'), ...addressing, requestId: index, confirmsTerm: fc.constant(true as const) }),
   fc.record({ ...typed('readResponse'), ...addressing, requestId: index, index: fc.oneof(index, fc.constant(-1)) }),
   fc.record({
     ...typed('installRequest'),

@@ -267,6 +267,58 @@ describe('diss. §6.4 ReadIndex', () => {
     expect(ofType(leader.receive('n2', answer(1)), 'readResponse')).toMatchObject([{ requestId: 9, index: 2 }])
   })
 
+  describe("a follower's request that confirms its term", () => {
+    const request = { type: 'readRequest', term: 2, requestId: 9, confirmsTerm: true } as const
+    const indexesOf = (messages: readonly Message[]) => ofType(messages, 'readResponse').map(({ index }) => index)
+
+    test('is answered at once if the two are a quorum, and confirms no round', () => {
+      const leader = established()
+      requestRead(leader, 1)
+      expect(indexesOf(leader.receive('n2', request))).toEqual([2])
+      expect(readsOf(leader)).toEqual([])
+    })
+
+    test('gets the commit index with its response, since no heartbeat follows', () => {
+      const leader = leaderOf([1], { tuning: { commitNoticeTicks: 5 } })
+      expect(ofType(leader.accepts('n2', 2), 'appendRequest').filter(({ commit }) => commit === 2)).toEqual([])
+      expect(ofType(leader.receive('n2', request), 'appendRequest')).toMatchObject([{ to: 'n2', commit: 2 }])
+    })
+
+    test('waits for a round if its term is earlier', () => {
+      const leader = established()
+      expect(indexesOf(leader.receive('n2', { ...request, term: 1 }))).toEqual([])
+      expect(indexesOf(leader.receive('n2', answer(1)))).toEqual([2])
+    })
+
+    test('waits for a round if there are five voters', () => {
+      const leader = leaderOf([1], { ids: ['n1', 'n2', 'n3', 'n4', 'n5'] })
+      for (const id of ['n2', 'n3']) leader.accepts(id, 2)
+      expect(indexesOf([...leader.receive('n2', request), ...leader.receive('n2', answer(1))])).toEqual([])
+      expect(indexesOf(leader.receive('n3', answer(1)))).toEqual([2])
+    })
+
+    test("waits until an entry of the leader's term is committed", () => {
+      const leader = leaderOf()
+      leader.accepts('n2', 1)
+      expect(indexesOf(leader.receive('n2', request))).toEqual([])
+    })
+
+    test('waits if the leader knows that the sender is in doubt', () => {
+      const leader = established()
+      leader.receive('n2', { ...answer(0), doubt: 5 })
+      expect(indexesOf(leader.receive('n2', request))).toEqual([])
+    })
+
+    test('is not sent by a member in doubt, which may have lost a later term', () => {
+      const flags = [0, 5].map((doubt) => {
+        const follower = new Solo({ terms: [1], doubt })
+        follower.receive('n2', heartbeat(1))
+        return ofType(requestRead(follower, 1), 'readRequest').map(({ confirmsTerm }) => confirmsTerm)
+      })
+      expect(flags).toEqual([[true], [undefined]])
+    })
+  })
+
   test('a single member answers at once', () => {
     const leader = leaderOf([1], { ids: ['n1'] })
     requestRead(leader, 1)

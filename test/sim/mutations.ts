@@ -146,6 +146,16 @@ const replication: readonly Mutation[] = [
     'return state.reads.hasWaiting && state.log.commitIndex >= state.leadIndex',
     'return state.reads.hasWaiting',
   ]),
+  mutate("answer a follower's read before an entry of the own term is committed", 'RAFT.md, reads at a follower', [
+    'raft/roles/leader.ts',
+    'const isCommitCurrent = state.log.commitIndex >= state.leadIndex',
+    'const isCommitCurrent = true',
+  ]),
+  mutate('confirm later reads with an earlier response', 'RAFT.md, reads at a follower; trap 10', [
+    'raft/pending-reads.ts',
+    'if (id > requestId) break',
+    '',
+  ]),
 ]
 
 const durability: readonly Mutation[] = [
