@@ -265,7 +265,7 @@ export class BackupSource {
     const read = await pages.read(segment, page, count)
     if (read.isFinal) return read
     if (read.problem === undefined) {
-      const what = `this node lacks pages of the segment ${segment.name}, and fetches them from other nodes`
+      const what = `the segment ${segment.name} is incomplete on this node, which fetches its pages from other nodes`
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
     const row = machine.bucket.segment(segment.name) ?? segment

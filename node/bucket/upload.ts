@@ -38,7 +38,7 @@ export async function encodeObject(
     if (signal.aborted) throw new BucketError('the node stops')
     const { bytes, isIntact } = await pages.read(segment, block * BLOCK_PAGES, pagesInBlock(segment, block))
     if (isIntact.includes(false))
-      throw new BucketError(`the segment ${segment.name} lacks pages that no member has sent`)
+      throw new BucketError(`the segment ${segment.name} is incomplete, and no member has sent the missing pages`)
     writer.add(bytes)
     releaseBuffer(bytes)
   }

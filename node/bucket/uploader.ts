@@ -56,7 +56,7 @@ export class Uploader {
   constructor(options: UploaderOptions) {
     this.#options = options
     this.failures = new Failures(options, 'a segment cannot be uploaded to the bucket')
-    this.#incomplete = new Failures(options, 'a segment lacks pages, and cannot be uploaded')
+    this.#incomplete = new Failures(options, 'a segment is incomplete, and cannot be uploaded')
   }
 
   get isAtLimit(): boolean {

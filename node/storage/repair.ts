@@ -106,15 +106,15 @@ const meanings = {
     'Accepting moves all data to a lost-* folder. The node then starts as a new member without data, and the others give it theirs.',
   soleVoter:
     'The node is the only voter of its cluster, so no other node holds the damaged data. Accepting continues without that data: messages ' +
-    'whose bodies are damaged are lost for good. Above the checkpoint the log is cut before the damage, so all that was acknowledged ' +
+    'whose bodies are damaged are lost permanently. Above the checkpoint the log is cut before the damage, so all that was acknowledged ' +
     'after that place is lost too. If nothing is left, the whole directory is quarantined and the node starts empty.',
   unknownVoters:
     'The directory no longer tells which voters the cluster has. If there are others, start the node: it gets their data. Otherwise ' +
     'accept the loss: the whole directory is quarantined, and the node starts empty.',
   voter:
     'The other voters hold the data. Start the node: it is in doubt until the cluster has made sure that nothing depends on what it ' +
-    'may have forgotten. Accept only if a voter is gone for good and the cluster cannot continue without this node: it then counts at ' +
-    'once, and all that only this node and the lost ones had acknowledged is lost for good.',
+    'may have lost. Accept only if a voter is permanently lost and the cluster cannot continue without this node: it then counts at ' +
+    'once, and all that only this node and the lost ones had acknowledged is lost permanently.',
 }
 
 /**

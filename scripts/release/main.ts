@@ -3,7 +3,7 @@
  * is already recorded, it only builds the downloads. It commits and publishes nothing. docs/internals/RELEASING.md has
  * the procedure.
  */
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
@@ -12,6 +12,9 @@ import { buildDownloads } from './downloads.ts'
 import { addRelease, type NewRelease, prepareForUsers } from './lists.ts'
 import { ReleaseError, run } from './programs.ts'
 import { record } from './record.ts'
+
+/** The folders with code that the state machine runs. */
+const FROZEN = ['node/machine', 'node/keyspace', 'wire', 'scripts/lua']
 
 const root = path.resolve(import.meta.dirname, '../..')
 const git = (...args: string[]): string => run(root, 'git', ...args)
@@ -56,11 +59,11 @@ function release([revision, version, ...others]: string[]): void {
   console.log(
     isRecorded ? `Release ${version} was already recorded.` : `Recorded ${version}. Check and commit the changes.`,
   )
-  console.log(`The downloads are in ${downloads}.`)
+  console.log(`The downloads are in ${downloads}. To tag the release: git tag v${version} ${described.commit}`)
 }
 
 function describe(commit: string, version: string): NewRelease {
-  const own = (JSON.parse(git('show', `${commit}:package.json`)) as { version: string }).version
+  const own = versionAt(commit)
   if (own.split('-')[0] !== version)
     throw new ReleaseError(`The commit has the version ${own} in package.json, so it cannot become ${version}.`)
   return {
@@ -73,6 +76,14 @@ function describe(commit: string, version: string): NewRelease {
       return git('log', '--reverse', '--format=%H', change, '--', 'wire/machine-version.ts').slice(0, 8) || undefined
     },
   }
+}
+
+function versionAt(commit: string): string {
+  return (JSON.parse(git('show', `${commit}:package.json`)) as { version: string }).version
+}
+
+function unreleasedFormatsAt(commit: string): string {
+  return String(git('show', `${commit}:docs/PROTOCOL.md`).match(/^\| [a-z ]+ \| \d+ \| none yet/gm))
 }
 
 function machineVersionAt(commit: string): number {
@@ -91,13 +102,15 @@ function requireRecordable(commit: string, { version, machineVersion }: NewRelea
     throw new ReleaseError('This checkout has uncommitted changes. Commit or remove them first.')
   if (git('rev-list', '--count', `HEAD..${commit}`) !== '0')
     throw new ReleaseError('The commit is not in the history of this branch.')
-  const own = (JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string }).version
+  const own = versionAt('HEAD')
   if (own.split('-')[0] !== version)
     throw new ReleaseError(`This branch has gone on to ${own}, so it cannot record ${version}.`)
-  const laterChanges = git('diff', '--name-only', commit, 'HEAD', '--', 'node/machine', 'node/keyspace')
+  if (unreleasedFormatsAt('HEAD') !== unreleasedFormatsAt(commit))
+    throw new ReleaseError('Later commits have added versions of formats. Release a commit that includes them.')
+  const laterChanges = git('diff', '--name-only', commit, 'HEAD', '--', ...FROZEN)
   if (laterChanges !== '' && machineVersionAt('HEAD') === machineVersion) {
     throw new ReleaseError(
-      `Later commits have changed the state machine within version ${machineVersion}, which this release would ` +
+      `Later commits may have changed the state machine within version ${machineVersion}, which this release would ` +
         `freeze. Release a commit that includes these changes:\n${laterChanges}`,
     )
   }

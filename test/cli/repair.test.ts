@@ -59,7 +59,7 @@ it('reports the damage and what accepting it means, and lets the node start once
   const report = await runCli(['repair', '--data', dataDir])
   expect([report.code, report.stderr]).toEqual([0, ''])
   expect(report.stdout).toMatch(/n1, node n1\n.*\.wal, offset \d+: .*\n/)
-  expect(report.stdout).toMatch(/the only voter of its cluster.*lost for good.*\n\nTo accept it.*--accept-loss/s)
+  expect(report.stdout).toMatch(/the only voter of its cluster.*lost permanently.*\n\nTo accept it.*--accept-loss/s)
   await expect(start()).rejects.toMatchObject({ code: 'DamagedLog' })
 
   const accepted = await runCli(['repair', '--data', dataDir, '--accept-loss', '--json'])

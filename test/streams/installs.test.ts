@@ -143,7 +143,7 @@ describe('a page that no member has', () => {
     const cluster = await withLostPage()
     cluster.followers[0]!.crash()
     const client = await cluster.connect([cluster.leader])
-    await expect(cluster.run(verifyBackup(client.admin.backup()))).rejects.toThrow('lacks pages of the segment')
+    await expect(cluster.run(verifyBackup(client.admin.backup()))).rejects.toThrow('is incomplete on this node')
   })
 
   it('does not block the install of a new member after a dead one was removed', async () => {

@@ -50,10 +50,12 @@ it('each release after the first has a page on upgrading to it, and so has this 
   expect(markdownIn('docs/upgrade').sort()).toEqual(versions.map((version) => `docs/upgrade/${version}.md`).sort())
 })
 
-it('each feature in the table of machine versions is used, and the SDK has no such version of its own', () => {
+it('each feature in the table of machine versions is used, and no other file has such a constant', () => {
   const product = [...readSources().values()].filter(({ path }) => isProduct(path))
   const isUsed = (name: string) => product.some(({ text }) => new RegExp(`featureVersions\\.${name}\\b`).test(text))
   expect(Object.keys(featureVersions).filter((name) => !isUsed(name))).toEqual([])
-  const withOwn = product.filter(({ path, text }) => path.startsWith('client/') && /_VERSION = \d/.test(text))
+  const withOwn = product.filter(
+    ({ path, text }) => /^(client|node\/adapters|wire\/model)\//.test(path) && /(?<!_FROM)_VERSION = \d/.test(text),
+  )
   expect(withOwn.map(({ path }) => path)).toEqual([])
 })

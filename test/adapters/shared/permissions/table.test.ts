@@ -137,13 +137,13 @@ async function check([setups, run]: Calls[string], requirements: readonly Requir
     // `write` for a stream includes `publish` for its name, and the error must not reveal that the name is a stream's.
     const named = requirement.permissions.flatMap((each) => (each === 'write' ? [each, 'publish'] : each))
     expect(await errorOf(names), `without ${requirement.permissions} for ${requirement.role}`).toMatch(
-      new RegExp(`lacks the right [^:]*'(${named.join('|')})'|${WITHOUT_TEXT}`),
+      new RegExp(`lacks the (right|permission) [^:]*'(${named.join('|')})'|${WITHOUT_TEXT}`),
     )
   }
   if (requirements.length > 0 && setups.length > 0) {
     await grant([], names)
     const error = await errorOf(names)
-    expect(error, 'without any permission').toMatch(new RegExp(`lacks the right|${WITHOUT_TEXT}`))
+    expect(error, 'without any permission').toMatch(new RegExp(`lacks the (right|permission)|${WITHOUT_TEXT}`))
     expect(await errorOf(namesOf(`missing${runs}x`)), 'for missing objects').toBe(error)
   }
   expect(await stateOf(root, names)).toBe(before)
