@@ -69,7 +69,7 @@ export const mutations: readonly Mutation[] = [
   mutate('claim no folder after the raise', 'an upgraded cluster claims its folder', [
     'node/machine/base/rules.ts',
     '  hasClaims: 7,',
-    '  hasClaims: 8,',
+    '  hasClaims: Infinity,',
   ]),
   mutate(
     'write batches and pipelines under their own kinds before the raise',

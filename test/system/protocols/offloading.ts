@@ -1,4 +1,4 @@
-/** Clients that fill an offloading stream and copy it with a link, in the runs that upgrade from release 0.4.0. */
+/** Clients that fill an offloading stream and copy it with a link, in the runs that upgrade from release 0.4.0 or later. */
 import { runLink } from '../../../client/index.ts'
 import type { SimulatedBucket } from '../../bucket/simulated.ts'
 import { Violation } from '../../simulation/violation.ts'

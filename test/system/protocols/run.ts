@@ -1,11 +1,11 @@
 /**
  * One run of the whole-system simulator in which the nodes run their real adapters, and clients of Kafka, Redis, SQS, SNS
- * and the SDK use the same names. Most upgrades begin at release 0.4.0, with a bucket and a link in use.
+ * and the SDK use the same names. Upgrades from release 0.4.0 or later have a bucket and a link in use.
  *
  * These runs have seeds of their own, so that a new operation here changes no recorded seed of the other runs.
  */
 import { SimulatedBucket } from '../../bucket/simulated.ts'
-import { type Release, releasesFrom } from '../../releases/releases.ts'
+import { NEWEST_RELEASE, type Release, releasesFrom } from '../../releases/releases.ts'
 import type { RunOptions, RunResult } from '../../simulation/result.ts'
 import { Random } from '../../support/random.ts'
 import { noFeatures } from '../features.ts'
@@ -62,8 +62,8 @@ const SCRIPT_SEEDS = 7
 const LONG_SCRIPT_SEEDS = 8
 /** One seed in this many, beginning with seed 1, ends with a long script on the healed cluster. */
 const STALL_TRIAL_SEEDS = 4
-/** The releases from which the seeds may upgrade, in turn. */
-const UPGRADED_RELEASES = ['0.5.0', '0.3.0', '0.4.0', '0.5.0'] as const
+/** Half of the upgrades begin at the newest release, and the others at one of these. */
+const OLDER_RELEASES = releasesFrom('0.3.0').slice(0, -1)
 /** One seed in this many damages segment files, at these mean intervals. */
 const DAMAGE_SEEDS = 3
 const DAMAGE_EVERY_MS = 700
@@ -74,7 +74,7 @@ export async function runProtocolSeed(
 ): Promise<RunResult<RunCounts & ProtocolCounts>> {
   const random = new Random(seed).fork().fork()
   const history = new History()
-  const release = releasesFrom(UPGRADED_RELEASES[seed % UPGRADED_RELEASES.length]!)[0]!
+  const release = releaseOf(seed)
   const store = release.machineVersion >= 6 ? new SimulatedBucket() : undefined
   const result = await runSeed(seed, options, undefined, {
     installations: await installationsWithAdapters(release, store),
@@ -125,6 +125,12 @@ export async function runProtocolSeed(
   })
   history.counts.offloadedSegments = store?.segmentKeys.length ?? 0
   return { ...result, counts: { ...result.counts, ...history.counts } }
+}
+
+/** Draws from a generator of its own, so that a further release changes no other draw. */
+function releaseOf(seed: number): Release {
+  const random = new Random(-seed)
+  return random.chance(0.5) ? NEWEST_RELEASE : random.pick(OLDER_RELEASES)
 }
 
 /** Keeps the faults, and reduces the usual workload to light traffic on a queue that gets none of the shared messages. */
