@@ -2,7 +2,18 @@
 import type { ConfirmChannel } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import { eventually } from '../../support/eventually.ts'
-import { bodiesOf, codeOf, connect, fill, newName, nextOf, openChannel, rejectionOf, sdk } from './rabbit.ts'
+import {
+  bodiesOf,
+  codeOf,
+  commitIndex,
+  connect,
+  fill,
+  newName,
+  nextOf,
+  openChannel,
+  rejectionOf,
+  sdk,
+} from './rabbit.ts'
 
 describe('A declaration', () => {
   it('returns the counts of ready messages and consumers, including unconfirmed publishes', async () => {
@@ -13,6 +24,15 @@ describe('A declaration', () => {
     await channel.prefetch(2)
     await channel.consume(queue, () => {})
     expect(await channel.assertQueue(queue)).toEqual({ queue, messageCount: 1, consumerCount: 1 })
+  })
+
+  it('of an existing queue takes one log entry', async () => {
+    const channel = await openChannel()
+    const { queue } = await channel.assertQueue(newName())
+    const before = await commitIndex()
+    for (let i = 0; i < 50; i++) await channel.assertQueue(queue)
+    // Timers may add a few entries.
+    expect((await commitIndex()) - before).toBeLessThan(100)
   })
 
   it('generates a name if the client gives none, and an empty name then refers to the last queue', async () => {

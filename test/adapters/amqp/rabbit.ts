@@ -26,6 +26,10 @@ async function amqpPort(): Promise<number> {
   return (await startedMesh()).node('n1').amqpPort!
 }
 
+export async function commitIndex(): Promise<number> {
+  return (await startedMesh()).node('n1').status().commitIndex
+}
+
 /** Gives the node further options. Call it at the top level of the test file. */
 export function configureNode(options: Parameters<typeof LoopbackMesh.start>[0] & object): void {
   Object.assign(nodeOptions(), options)

@@ -73,7 +73,9 @@ export class Queues {
     const isPassive = method.passive || isReplyAddress(given)
     const queue = isPassive || given !== '' ? given : generatedName('amq.gen')
     if (!isPassive) await this.#make(queue, given, method)
-    const { ready, consumers } = await this.#counts(queue)
+    // This node has applied the declaration, so its counts are current without a second command.
+    const declared = isPassive ? undefined : this.#view.queueStats(this.#host.fullName(queue))
+    const { ready, consumers } = declared ?? (await this.#counts(queue))
     this.#last = queue
     return { name: 'queue.declare-ok', queue, messageCount: ready, consumerCount: consumers }
   }
