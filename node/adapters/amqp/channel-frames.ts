@@ -28,6 +28,8 @@ export interface ChannelFramesContext
    * that count is too high. A negative number subtracts.
    */
   addPendingBytes(bytes: number): void
+  /** Called for a method with which the client may get messages or an exclusive queue. */
+  acquires(): void
 }
 
 /** The bytes that each pending method adds to the connection's backpressure count, besides its message's size. */
@@ -128,6 +130,7 @@ export class ChannelFrames {
     // A `channel.close-ok` is ignored if the node has not sent `channel.close`.
     if (name === 'channel.close-ok') return
     if (this.#draining !== undefined) return
+    if (acquires(method)) this.#context.acquires()
     this.#pass(this.#channel, method, content)
   }
 
@@ -221,4 +224,9 @@ export class ChannelFrames {
       fail: (error) => fail(error),
     }
   }
+}
+
+function acquires(method: Method): boolean {
+  if (method.name === 'queue.declare') return method.exclusive
+  return method.name === 'basic.consume' || method.name === 'basic.get'
 }

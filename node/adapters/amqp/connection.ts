@@ -93,6 +93,9 @@ export class AmqpConnection {
   #isClosing = false
   /** The client has sent `connection.close`. Its later frames are discarded. */
   #isCloseReceived = false
+  /** Whether the client has consumed or declared an exclusive queue, so that the end of its session matters to others. */
+  #hasAcquired = false
+  #channelsClosed: Promise<void> | undefined
   #released: Promise<void> | undefined
 
   /** The client must already have sent the protocol header on this socket. */
@@ -363,6 +366,9 @@ export class AmqpConnection {
         this.#largeBodies.ended(number)
       },
       addPendingBytes: (bytes) => this.#addPendingBytes(bytes),
+      acquires: () => {
+        this.#hasAcquired = true
+      },
     })
     this.#channels.set(number, frames)
     return frames
@@ -398,7 +404,9 @@ export class AmqpConnection {
   #acceptClose(): void {
     if (this.#isCloseReceived) return
     this.#isCloseReceived = true
-    void this.#release().then(() => {
+    const released = this.#release()
+    // The channels wait for their publishes. A client that has only published need not wait for another commit.
+    void (this.#hasAcquired ? released : this.#channelsClosed!).then(() => {
       if (!this.#stream.isConnected) return this.#stream.end()
       this.#heartbeats?.stop()
       this.#stream.send(0, { name: 'connection.close-ok' })
@@ -447,7 +455,8 @@ export class AmqpConnection {
 
   /** Never rejects. */
   #release(): Promise<void> {
-    this.#released ??= this.#closeChannels().then(() => this.#negotiation.client?.close())
+    this.#channelsClosed ??= this.#closeChannels()
+    this.#released ??= this.#channelsClosed.then(() => this.#negotiation.client?.close())
     return this.#released
   }
 

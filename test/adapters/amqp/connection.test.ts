@@ -220,6 +220,24 @@ describe('a close', () => {
     await connections[0]!.ended
   })
 
+  const queue = { queue: 'q', passive: false, durable: true, autoDelete: false, noWait: true, arguments: {} }
+  it.each<[Method, boolean]>([
+    [{ name: 'queue.declare', ...queue, exclusive: false }, false],
+    [{ name: 'queue.declare', ...queue, exclusive: true }, true],
+    [{ name: 'basic.get', queue: 'q', noAck: false }, true],
+  ])('after %j waits for the end of the session: %s', async (method, waits) => {
+    const client = await open()
+    await client.openChannel(1)
+    client.send(1, method)
+    const { host } = channels[0]!
+    const statuses = host.client.status()
+    client.send(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
+    // The channel counts as connected until close-ok is sent.
+    for await (const { type } of statuses) if (type === 'closed') expect(host.isConnected).toBe(waits)
+    expect.hasAssertions()
+    await client.next('connection.close-ok')
+  })
+
   it('by the client leaves the socket open after close-ok, for two seconds', async () => {
     const client = await open()
     const fromMs = clock.now()
