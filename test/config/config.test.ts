@@ -5,6 +5,7 @@ import { parseNodeOptions } from '../../node/config/config.ts'
 import type { NodeOptions } from '../../node/index.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 
 const three = { n1: 'ws://127.0.0.1:7101', n2: 'ws://127.0.0.1:7102', n3: 'ws://127.0.0.1:7103' }
 const valid: NodeOptions = { id: 'n1', listen: '127.0.0.1:7101', dataDir: './data/n1', cluster: three, logger: false }
@@ -56,7 +57,7 @@ describe('parseNodeOptions', () => {
       segmentBytes: 33_554_432,
       diskReserveBytes: 268_435_456,
       loopbackOnly: true,
-      machineVersionMax: 8,
+      machineVersionMax: MACHINE_VERSION,
     })
   })
 

@@ -272,7 +272,15 @@ describe('the end of a TTL', () => {
 describe('a session', () => {
   function session() {
     const [lines, clock] = [[] as object[], { ms: 0 }]
-    return { lines, clock, audit: new SessionAudit(undefined, () => clock.ms, (line) => lines.push(line)) }
+    return {
+      lines,
+      clock,
+      audit: new SessionAudit(
+        undefined,
+        () => clock.ms,
+        (line) => lines.push(line),
+      ),
+    }
   }
   const to = { session: 1, node: 'n1', bootId: 1, epoch: 1 }
   const purge = (subject: string) => ({ type: 'audited', to, user: 'ann', action: 'purgeQueue', subject }) as const
