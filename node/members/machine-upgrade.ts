@@ -98,10 +98,11 @@ export class MachineUpgrade implements VersionRegister {
   /**
    * Returns the machine version for a new cluster to record in its log: the newest that all these members allow.
    * Returns undefined instead of the first machine version. A release that knows only the first version would stop on
-   * finding a version number in the log.
+   * finding a version number in the log. Returns `unknown` while a member is unreachable.
    */
-  foundingVersion(ids: Iterable<string>): number | undefined {
-    const version = this.#allowedByAll(ids) ?? FIRST_MACHINE_VERSION
+  foundingVersion(ids: Iterable<string>): number | undefined | 'unknown' {
+    const version = this.#allowedByAll(ids)
+    if (version === undefined) return 'unknown'
     return version > FIRST_MACHINE_VERSION ? version : undefined
   }
 

@@ -117,7 +117,7 @@ export interface DoubtKeeper {
 export interface VersionRegister {
   /**
    * Returns the machine version that a new cluster of these nodes records in its log, or undefined for the first
-   * machine version.
+   * machine version. Returns `unknown` while one of the nodes is unreachable.
    */
-  foundingVersion(ids: Iterable<NodeId>): number | undefined
+  foundingVersion(ids: Iterable<NodeId>): number | undefined | 'unknown'
 }

@@ -59,9 +59,9 @@ export interface RaftOptions {
   /** Generates the id of a new cluster. Only the leader that wins the first election calls it. */
   readonly generateClusterId: () => string
   /**
-   * Returns the machine version of a new cluster. Called together with `generateClusterId`. Without this function, or
-   * if it returns undefined, the cluster begins with the first version.
+   * Returns the machine version of a new cluster. Without this function, or if it returns undefined, the cluster
+   * begins with the first version. While it returns `unknown`, this node does not win the first election.
    */
-  readonly bootstrapMachineVersion?: () => number | undefined
+  readonly bootstrapMachineVersion?: () => number | undefined | 'unknown'
   readonly tuning?: Partial<RaftTuning>
 }

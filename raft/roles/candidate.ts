@@ -103,7 +103,10 @@ function isElected(state: RaftState): boolean {
     state.becomeFollower(state.term)
     state.timer.loseVote()
   }
-  return result === 'won'
+  if (result !== 'won') return false
+  // Entry 1 needs the machine version, which is unknown if a member has become unreachable since its vote. The election
+  // then times out, and is repeated.
+  return state.membership !== undefined || state.bootstrapMachineVersion?.() !== 'unknown'
 }
 
 function tally(state: RaftState): VoteResult {

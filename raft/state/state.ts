@@ -45,7 +45,7 @@ export class RaftState {
   readonly memberIds: readonly NodeId[]
   readonly tuning: RaftTuning
   readonly generateClusterId: () => string
-  readonly bootstrapMachineVersion: (() => number | undefined) | undefined
+  readonly bootstrapMachineVersion: RaftOptions['bootstrapMachineVersion']
   /** Whether the data directory has belonged to a cluster, even if the log is empty now. */
   readonly bootstrapped: boolean
   readonly log: RaftLog

@@ -116,6 +116,12 @@ describe('a new cluster', () => {
     cluster.linked.set('n3', undefined)
     expect(cluster.upgrade.foundingVersion(['n1', 'n2', 'n3'])).toBeUndefined()
   })
+
+  it('has an unknown version while an initial member is not linked', () => {
+    const cluster = new Cluster()
+    cluster.linked.delete('n3')
+    expect(cluster.upgrade.foundingVersion(['n1', 'n2', 'n3'])).toBe('unknown')
+  })
 })
 
 describe('the status', () => {

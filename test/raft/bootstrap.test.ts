@@ -37,6 +37,23 @@ describe('the first election', () => {
     expect(cluster.node('n3').log).toHaveLength(1)
   })
 
+  test('is repeated until the machine version is known, instead of choosing the first version', () => {
+    let version: number | 'unknown' = 'unknown'
+    const cluster = new Cluster(TRIO, { bootstrapMachineVersion: () => version })
+    cluster.tick(200)
+    for (const { status } of cluster.nodes.values()) {
+      expect(status.term).toBeGreaterThan(1)
+      expect(status.lastIndex).toBe(0)
+    }
+    version = 8
+    const first = cluster.elect()
+    expect(first.status.membership?.machineVersion).toBe(8)
+    // Later elections do not need it.
+    version = 'unknown'
+    cluster.crash(first.id)
+    expect(cluster.elect().id).not.toBe(first.id)
+  })
+
   test('does not happen among members that list different members', () => {
     for (const list of [
       ['n3', 'n2'],

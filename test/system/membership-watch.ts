@@ -5,7 +5,7 @@
  * does not depend on the leader's own view.
  */
 import { isAmong, type Member, type Membership } from '../../raft/base/membership.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Network } from './network.ts'
 import { allowedBy, type Installation } from './program.ts'
@@ -30,6 +30,7 @@ export class MembershipWatch {
   /** A leader has written `now` to its log. `before` is undefined when the leader bootstraps the cluster. */
   writes(leader: Host, before: Membership | undefined, now: Membership): void {
     const version = versionOf(now)
+    if (before === undefined) this.#checkBootstrap(leader, now)
     // Every program supports the first version.
     if (version === FIRST_MACHINE_VERSION) return
     const isRaise = version > versionOf(before)
@@ -40,6 +41,16 @@ export class MembershipWatch {
         this.#check(leader, member, version, knownTo, 'a new member supports the machine version in effect')
     }
     if (isRaise && before !== undefined) this.#onRaise(leader.name)
+  }
+
+  /** A member must account for an older version. Releases up to 0.6.0 chose the first one if a link had just ended. */
+  #checkBootstrap(leader: Host, membership: Membership): void {
+    if (leader.installation === undefined || knownTo(leader.installation) < MACHINE_VERSION) return
+    const version = versionOf(membership)
+    const processes = [leader, ...membership.voters.flatMap(({ id }) => this.#network.linked(leader, id))]
+    if (processes.some(({ installation }) => installation && allowedBy(installation) <= version)) return
+    const rule = 'a new cluster begins with the newest machine version that its members allow'
+    throw new Violation(rule, `${leader.name} writes version ${version} to the log`)
   }
 
   #check(leader: Host, { id }: Member, version: number, newest: (of: Installation) => number, rule: string): void {

@@ -14,6 +14,7 @@ import { putReady, TestNode } from './test-node.ts'
 export interface ClusterOptions {
   readonly tuning?: RaftOptions['tuning']
   readonly seed?: number
+  readonly bootstrapMachineVersion?: RaftOptions['bootstrapMachineVersion']
   /** Logs that members start with. */
   readonly logs?: Readonly<Record<NodeId, { readonly log: readonly Entry[]; readonly hardState: HardState }>>
   /** The members' own lists of members, where they differ. */
@@ -43,9 +44,10 @@ export class Cluster {
   add(id: NodeId, memberIds: readonly NodeId[] = [...this.ids, id]): TestNode {
     const { log, hardState } = this.#options.logs?.[id] ?? { log: [], hardState: NO_HARD_STATE }
     const random = () => this.#random.fraction()
-    const tuning = this.#options.tuning ?? {}
+    const { tuning = {}, bootstrapMachineVersion = () => undefined } = this.#options
+    const generateClusterId = () => `cluster-of-${id}`
     const node = new TestNode(
-      { id, incarnation: `${id}.1`, memberIds, random, generateClusterId: () => `cluster-of-${id}`, tuning },
+      { id, incarnation: `${id}.1`, memberIds, random, generateClusterId, bootstrapMachineVersion, tuning },
       log,
       hardState,
     )
