@@ -19,8 +19,10 @@ import type { Login } from '../shared/login.ts'
 /** The SDK's errors begin with the node's URL, which a client that has not logged in should not learn. */
 const URL_PREFIX = /^\w+:\/\/\S*: /
 const wrongPassword = new ErrorReply('WRONGPASS invalid username-password pair or user is disabled.')
-/** ioredis recognizes these words, and goes on without a login. */
-const noPassword = new ErrorReply('ERR AUTH <password> called without any password configured for the default user')
+/** Clients recognize Redis's text, and ioredis goes on without a login. */
+const noPassword = new ErrorReply(
+  'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
+)
 /** The codes with which a login fails at a node that is stopping. */
 const STOPPING: readonly ErrorCode[] = ['Closed', 'Draining', 'Connection', 'SessionLost']
 /**
@@ -80,11 +82,13 @@ export class ConnectionLogin {
    * the user `default` may give any password, as in Redis.
    */
   async authenticate(named: string | undefined, password: string, name: string): Promise<void> {
-    if (named === undefined && this.#isOpen) throw noPassword
-    const user = named ?? 'default'
-    const attempt = this.#connect({ user, password, isAnonymous: user === 'default' }, name, wrongPassword)
+    const login = { user: named ?? 'default', password, isAnonymous: named === 'default' }
+    const attempt = this.#connect(login, name, wrongPassword)
     this.#attempt = attempt.catch(() => {})
-    await attempt
+    // A starting node looks open until it has replayed its users, so only the outcome of the login can tell.
+    await attempt.catch((thrown: unknown) => {
+      throw thrown === wrongPassword && named === undefined && this.#isOpen ? noPassword : thrown
+    })
   }
 
   async anonymously(name: string): Promise<RawClient> {

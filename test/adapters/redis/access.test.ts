@@ -56,6 +56,20 @@ it('Where no login is needed, the user `default` may give any password, as in Re
   expect(await firstLine(open, 'AUTH any')).toMatch(/^-ERR .*without any password configured for the default user/)
 })
 
+it("A node that starts waits with a login until it knows the cluster's users", async () => {
+  const cluster = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 3))
+  const { admin } = closeAfterTest(await cluster.client('n1'))
+  await cluster.stopNode('n3')
+  await admin.setUser('default', { password, rights: { admin: true } })
+  await Promise.all(['n1', 'n2'].map((id) => cluster.stopNode(id)))
+  await cluster.startNode('n3')
+  const { socket, closed } = await socketAt(cluster, 'n3')
+  socket.write(`AUTH "${password}"\r\nQUIT\r\n`)
+  await cluster.startNode('n1')
+  // On a busy machine the node gives up waiting for a leader, which a client retries.
+  expect(await closed).not.toMatch(/^-(ERR|WRONGPASS)/)
+})
+
 it('A user neither uses nor sees the keys of others, and a transaction with one is refused whole', async () => {
   await redisAt(mesh(), 'n1', { password: token }).pipeline().set('other.count', 'text').rpush('other.jobs', 'a').exec()
   const { redis } = await addUser('ann', { queues: ['ann.#'] }, password)
