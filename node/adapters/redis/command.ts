@@ -79,11 +79,18 @@ export interface QueuedCommands {
   readonly requests: Request[]
   /** The size of the commands in a frame. */
   bytes: number
+  /** Counted by `partCountOf`. */
+  commandCount: number
   argumentCount: number
   /** The estimated heap of the commands, including what EXEC needs to run them. */
   heapBytes: number
   /** True if a command was rejected while it was being queued after MULTI, so that EXEC fails. */
   isAborted: boolean
+}
+
+/** In a transaction, a command such as DEL runs key by key, and each key counts as a command. */
+export function partCountOf({ command, args }: Request): number {
+  return (command as PlannedCommand | undefined)?.combine ? args.length - 1 : 1
 }
 
 export interface Request {

@@ -19,6 +19,12 @@ it('A transaction deletes 70,000 keys with a command for each', async () => {
   expect(await redis.exists(keys[0]!, keys.at(-1)!)).toBe(0)
 })
 
+it('A transaction deletes 70,000 keys with one command', async () => {
+  const [redis, keys] = [redisAt(mesh()), namesOf(70_000)]
+  await redis.mset(keys[0]!, 'page', keys.at(-1)!, 'page')
+  expect(await redis.multi().del(keys).exec()).toEqual([[null, 2]])
+})
+
 it('A connection watches up to 100,000 keys, and a key that it names again counts once', async () => {
   const [redis, other, keys] = [redisAt(mesh()), redisAt(mesh()), namesOf(100_000)]
   const watchAll = async () => [await redis.watch(keys.slice(0, 60_000)), await redis.watch(keys.slice(50_000))]
@@ -38,6 +44,9 @@ it('Machine version 8 keeps its limits, and its WATCH works', async () => {
     expect.stringContaining('a transaction may have 65535 commands'),
     expect.stringMatching(/^-EXECABORT/),
   ])
+  await expect(redis.multi().del(namesOf(65_536)).exec()).rejects.toMatchObject({
+    previousErrors: [{ message: expect.stringContaining('a transaction may have 65535 commands') }],
+  })
   expect(await errorOf(redis.watch(namesOf(4_097)))).toBe('REFUSED a connection may watch 4096 keys')
   await redis.watch('n')
   expect(await redis.multi().incr('n').exec()).toEqual([[null, 1]])

@@ -8,7 +8,7 @@ import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { word } from '../../../keyspace/base/arguments.ts'
 import { error, refusal, succeeded } from '../../../keyspace/base/errors.ts'
 import { ErrorReply, OK, type Reply, Status } from '../../../keyspace/base/replies.ts'
-import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
+import { type Commands, type Connection, partCountOf, type QueuedCommands, type Request } from '../command.ts'
 import { Reads } from '../execution/reads.ts'
 import { holdingError } from '../held-memory.ts'
 import { anyNameOf } from '../resident/router.ts'
@@ -30,14 +30,18 @@ export function enqueue(
   rejection: ErrorReply | undefined,
 ): Reply {
   const { command, args } = request
-  const bytes = args.reduce((sum, { length }) => sum + PREFIX_BYTES + length, PREFIX_BYTES)
-  const heapBytes = COMMAND_BYTES + ARGUMENT_BYTES * args.length + 2 * bytes
+  const parts = partCountOf(request)
+  // Each part repeats the command's name.
+  const repeatedBytes = (parts - 1) * (2 * PREFIX_BYTES + args[0]!.length)
+  const bytes = args.reduce((sum, { length }) => sum + PREFIX_BYTES + length, PREFIX_BYTES + repeatedBytes)
+  const heapBytes = COMMAND_BYTES * parts + ARGUMENT_BYTES * args.length + 2 * bytes
   queued.bytes += bytes
-  queued.argumentCount += args.length
+  queued.commandCount += parts
+  queued.argumentCount += args.length + parts - 1
   const problem =
     rejection ??
     problemOf(connection, queued, request) ??
-    holdingError(connection, 'queued commands', queued.requests.length + 1, heapBytes)
+    holdingError(connection, 'queued commands', queued.commandCount, heapBytes)
   queued.isAborted ||= problem !== undefined
   if (queued.isAborted) Object.assign(queued, emptyQueue(), { isAborted: true })
   else {
@@ -49,7 +53,7 @@ export function enqueue(
 }
 
 function emptyQueue(): QueuedCommands {
-  return { requests: [], bytes: 0, argumentCount: 0, heapBytes: 0, isAborted: false }
+  return { requests: [], bytes: 0, commandCount: 0, argumentCount: 0, heapBytes: 0, isAborted: false }
 }
 
 function problemOf(connection: Connection, queued: QueuedCommands, request: Request): ErrorReply | undefined {
@@ -57,9 +61,8 @@ function problemOf(connection: Connection, queued: QueuedCommands, request: Requ
     return refusal(`Command not allowed inside a transaction: ${word(request.args[0])}`)
   }
   const { commandsMax, argumentsMax } = transactionLimitsOf(connection)
-  const { requests, bytes, argumentCount } = queued
-  if (requests.length < commandsMax && argumentCount <= argumentsMax && bytes <= limits.messageBytesMax)
-    return undefined
+  const { commandCount, bytes, argumentCount } = queued
+  if (commandCount <= commandsMax && argumentCount <= argumentsMax && bytes <= limits.messageBytesMax) return undefined
   return refusal(
     `a transaction may have ${commandsMax} commands, ${argumentsMax} arguments and ${limits.messageBytesMax} bytes`,
   )

@@ -13,7 +13,7 @@ import type { Entry } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../keyspace/base/errors.ts'
 import { ErrorReply, Latin1Reply } from '../../../keyspace/base/replies.ts'
 import { identityOf, type ScriptIdentity } from '../../../keyspace/script-identity.ts'
-import type { Connection, Plan, Request } from '../command.ts'
+import { type Connection, type Plan, partCountOf, type Request } from '../command.ts'
 import { planRange } from '../commands/stream-reads.ts'
 import { Conversions, type MissingKey } from '../resident/conversions.ts'
 import { rawCommandOf } from '../resident/router.ts'
@@ -75,7 +75,8 @@ export class Retries {
     this.#requests = requests
     this.#watched = watched
     this.#reads = new Reads(connection.services.host, raw.session)
-    if (requests.length <= limits.batchMessagesMax) return
+    if (watched === undefined || requests.reduce((sum, each) => sum + partCountOf(each), 0) <= limits.batchMessagesMax)
+      return
     // So many commands always exceed a short attempt, and decoding them already needs the excuse of a long one.
     this.#long = identityOf(requests.slice(0, 2).map(({ args }) => rawCommandOf(connection, args)))
   }
