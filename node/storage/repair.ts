@@ -287,6 +287,9 @@ async function accept(
   const soleVoter = restored !== undefined || log.soleVoter
   const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, generateIncarnation })
   const { firstIndex, lastIndex } = storage.wal.group(options.group).recovered()
+  // The copy comes first, so that an interrupted repair does not leave accepted damage without one.
+  const needsCopy = soleVoter === true && firstIndex > 1 && storage.report.damages.length > 0
+  const copy = needsCopy ? await saveCheckpoint(options, storage.checkpoints) : undefined
   const isEndUnknown = soleVoter !== true || storage.report.forgets || firstIndex > contents.lastIndex + 1
   const losses = lostEntries(contents, lastIndex, isEndUnknown)
   const isEmpty = lastIndex === 0 && storage.checkpoints.current === undefined
@@ -310,8 +313,6 @@ async function accept(
   }
   const bodies = (await options.missingBodies?.(storage)) ?? 0
   if (bodies > 0) losses.push(`the bodies of ${bodies} stored messages, which are damaged or missing in the log`)
-  const needsCopy = soleVoter === true && firstIndex > 1 && storage.report.damages.length > 0
-  const copy = needsCopy ? await saveCheckpoint(options, storage.checkpoints) : undefined
   await storage.close()
   if (isUseless) losses.push(...(await quarantineAll(options)))
   return { losses, ...(copy !== undefined && { checkpointCopy: copy }) }
