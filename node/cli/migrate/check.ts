@@ -116,8 +116,13 @@ export async function check(
     warnings.push(`${counts.deletedPending} pending entries are not copied, since their messages were deleted`)
   if (destination.info.role === 'slave') problems.push('the destination is a replica: give the address of its master')
   else {
-    const hasFieldTtls = counts.expiringFields > 0 && !lacksFieldTtls
-    const refusal = (await retrying(() => commandRefusal(destination, selected.types, hasFieldTtls)))?.message
+    const needs = {
+      fieldTtls: counts.expiringFields > 0 && !lacksFieldTtls,
+      consumers: counts.redisConsumers > 0,
+      pendingEntries: counts.redisPendingEntries > 0,
+      replacing: mode === 'replace',
+    }
+    const refusal = (await retrying(() => commandRefusal(destination, selected.types, needs)))?.message
     const first = refusal ?? selected.refusal ?? present.refusal
     if (first !== undefined) problems.push(first)
   }

@@ -34,19 +34,22 @@ export async function refusalOf(connection: Connection, requests: readonly Reque
 export async function commandRefusal(
   { main, isMeshmq, countsEntries }: Server,
   types: Readonly<Record<string, number>>,
-  hasFieldTtls: boolean,
+  needs: Readonly<Record<'fieldTtls' | 'consumers' | 'pendingEntries' | 'replacing', boolean>>,
 ): Promise<Refusal | undefined> {
   if (isMeshmq) return refusalOf(main, discarded(writeProbe(NO_KEY)))
   const requests = [writeProbe(NO_KEY)]
   const add = (...lines: string[]) => {
     for (const line of lines) requests.push(line.replace('KEY', NO_KEY).split(' ') as [string])
   }
-  add('DEL KEY', 'UNLINK KEY', 'PEXPIRE KEY x')
+  add('DEL KEY', 'PEXPIRE KEY x')
+  if (needs.replacing) add('UNLINK KEY')
   if (types.hash) add('HSET KEY x x x')
-  if (hasFieldTtls) add('HPEXPIRE KEY x FIELDS 1 x')
+  if (needs.fieldTtls) add('HPEXPIRE KEY x FIELDS 1 x')
   if (types.zset) add('ZADD KEY x x')
-  if (types.stream) add('XADD KEY x x x', 'XDEL KEY x', 'XGROUP CREATE KEY x x', 'XCLAIM KEY x x x x')
-  if (types.stream) add('XGROUP CREATECONSUMER KEY x x', ...(countsEntries ? ['XSETID KEY x'] : []))
+  if (types.stream) add('XADD KEY x x x', 'XDEL KEY x', 'XGROUP CREATE KEY x x')
+  if (types.stream && countsEntries) add('XSETID KEY x')
+  if (needs.consumers) add('XGROUP CREATECONSUMER KEY x x')
+  if (needs.pendingEntries) add('XCLAIM KEY x x x x')
   // RPUSH and SADD have no invalid arguments. If the user may begin a transaction, the server checks them as it queues them.
   const isQueuing = await main
     .call('MULTI')
