@@ -47,8 +47,8 @@ let last = 0
 
 /**
  * Writes one audit line. Tools find these lines by the message `audit`. Each line has a number, so that equal lines are
- * not merged as repetitions. The level is `warn`, since nodes log nothing below it by default. What applications do in
- * their ordinary work has the level `info`, so that it does not hide the other lines.
+ * not merged as repetitions. The level is `warn`, since embedded nodes log nothing below it by default.
+ * What applications do in their ordinary work has the level `info`, so that it does not hide the other lines.
  */
 export function logAudit(logger: Logger, entry: AuditEntry, level: AuditLevel = 'warn'): void {
   logger[level]('audit', { ...entry, from: entry.from ?? 'this process', number: ++last })
