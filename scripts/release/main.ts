@@ -30,7 +30,8 @@ try {
 function release([revision, version, ...others]: string[]): void {
   if (revision === undefined || version === undefined || others.length > 0 || !/^\d+\.\d+\.\d+$/.test(version))
     throw new ReleaseError('usage: npm run release -- COMMIT VERSION, with a plain version such as 1.2.0')
-  const commit = git('rev-parse', '--verify', `${revision}^{commit}`)
+  const commit = git('rev-parse', '--revs-only', `${revision}^{commit}`)
+  if (commit === '') throw new ReleaseError(`This repository has no commit '${revision}'.`)
   const described = describe(commit, version)
   const isRecorded = isAlreadyRecorded(commit, version)
   if (!isRecorded) requireRecordable(commit, described)
@@ -46,7 +47,6 @@ function release([revision, version, ...others]: string[]): void {
     buildDownloads(checkout!, version, built!)
     // This checkout changes only after everything that can fail has passed.
     if (!isRecorded) {
-      console.log('Recording its data, its backups, its state machine and its package')
       record(checkout!, recorded!)
       addRelease(root, described)
       cpSync(recorded!, path.join(root, 'test/releases', described.commit), { recursive: true })
@@ -97,11 +97,13 @@ function isAlreadyRecorded(commit: string, version: string): boolean {
   return known !== undefined
 }
 
-function requireRecordable(commit: string, { version, machineVersion }: NewRelease): void {
+function requireRecordable(commit: string, { version, machineVersion, changelog }: NewRelease): void {
   if (git('status', '--porcelain') !== '')
     throw new ReleaseError('This checkout has uncommitted changes. Commit or remove them first.')
   if (git('rev-list', '--count', `HEAD..${commit}`) !== '0')
     throw new ReleaseError('The commit is not in the history of this branch.')
+  if (/^## Unreleased\s+## /m.test(changelog))
+    throw new ReleaseError('The section "Unreleased" of the changelog is empty at that commit. List the changes first.')
   const own = versionAt('HEAD')
   if (own.split('-')[0] !== version)
     throw new ReleaseError(`This branch has gone on to ${own}, so it cannot record ${version}.`)

@@ -5,6 +5,11 @@ import process from 'node:process'
 import { run } from './programs.ts'
 
 const WRITERS = path.resolve(import.meta.dirname, '../../test/releases')
+const SUBJECTS = {
+  'write.js': 'its data directories',
+  'write-features.js': 'its features and backups',
+  'record-machine.ts': 'its state machine, which takes a few minutes',
+}
 
 /** `checkout` must be installed and built. */
 export function record(checkout: string, target: string): void {
@@ -12,8 +17,10 @@ export function record(checkout: string, target: string): void {
   // The writers may have been extended since the commit. They use the commit's product and test support.
   for (const entry of readdirSync(WRITERS, { withFileTypes: true }))
     if (entry.isFile()) cpSync(path.join(WRITERS, entry.name), path.join(checkout, 'test/releases', entry.name))
-  for (const writer of ['write.js', 'write-features.js', 'record-machine.ts'])
+  for (const [writer, subject] of Object.entries(SUBJECTS)) {
+    console.log(`Recording ${subject}`)
     run(checkout, process.execPath, '--import', './scripts/register-typescript.js', `test/releases/${writer}`, target)
+  }
   packDeclarations(checkout, path.join(target, 'declarations.tar.gz'))
   packModules(checkout, path.join(target, 'package.tgz'))
 }
