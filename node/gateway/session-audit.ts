@@ -76,6 +76,6 @@ export class SessionAudit {
     if (key !== undefined) this.#loggedRoutines.add(key)
     // An operator's reset of Kafka offsets counts as routine too, since it looks like a consumer's commit.
     const isOrdinary = limit === 'routine' && line.result === 'done' && line.action !== 'seekGroup'
-    this.#write({ ...line, ...omission }, isOrdinary ? 'info' : 'warn')
+    this.#write({ ...line, ...omission }, isOrdinary ? 'debug' : 'warn')
   }
 }

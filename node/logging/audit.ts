@@ -41,14 +41,14 @@ export interface AdapterAudit {
   begin(call: AdapterCall): (code?: string) => void
 }
 
-export type AuditLevel = 'info' | 'warn'
+export type AuditLevel = 'debug' | 'warn'
 
 let last = 0
 
 /**
  * Writes one audit line. Tools find these lines by the message `audit`. Each line has a number, so that equal lines are
  * not merged as repetitions. The level is `warn`, since embedded nodes log nothing below it by default.
- * What applications do in their ordinary work has the level `info`, so that it does not hide the other lines.
+ * What applications do in their ordinary work has the level `debug`, so that it does not hide the other lines.
  */
 export function logAudit(logger: Logger, entry: AuditEntry, level: AuditLevel = 'warn'): void {
   logger[level]('audit', { ...entry, from: entry.from ?? 'this process', number: ++last })
@@ -112,7 +112,7 @@ export class ExpiryLog {
     if (omission === undefined) return
     const action = kind === 'list' ? 'purgeQueue' : 'deleteStream'
     const line = { action, subject, detail: 'its TTL has ended', result: 'done' }
-    logAudit(this.#logger, { by: 'the cluster', from: undefined, ...line, ...omission }, 'info')
+    logAudit(this.#logger, { by: 'the cluster', from: undefined, ...line, ...omission }, 'debug')
   }
 }
 

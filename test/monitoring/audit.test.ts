@@ -229,9 +229,9 @@ describe('commits from outside a Kafka group', () => {
 })
 
 it.each([
-  ['owner', 'LREM NAME 0 job', 'queue', 'info'],
-  ['owner', 'XADD NAME MAXLEN 1 * n 1', 'stream', 'info'],
-  ['owner', 'EXPIRE NAME 100', 'list', 'info'],
+  ['owner', 'LREM NAME 0 job', 'queue', 'debug'],
+  ['owner', 'XADD NAME MAXLEN 1 * n 1', 'stream', 'debug'],
+  ['owner', 'EXPIRE NAME 100', 'list', 'debug'],
   ['owner', 'EXPIRE NAME 0', 'list', 'warn'],
   ['owner', 'DEL NAME', 'list', 'warn'],
   ['stranger', 'LREM NAME 0 job', 'queue', 'warn'],
@@ -251,15 +251,15 @@ describe('the end of a TTL', () => {
     await scene.redis().pipeline().pexpire(value.name, 1).pexpire(scene.name, 2).exec()
     await eventually(() => auditLines.length > 1)
     expect(auditLines).toMatchObject([
-      { by: 'owner', action: 'expire', level: 'info' },
-      { by: 'the cluster', action, subject: scene.name, detail: 'its TTL has ended', result: 'done', level: 'info' },
+      { by: 'owner', action: 'expire', level: 'debug' },
+      { by: 'the cluster', action, subject: scene.name, detail: 'its TTL has ended', result: 'done', level: 'debug' },
     ])
   })
 
   it('of many lists has limited lines, and hides no stream', () => {
     const [lines, clock] = [[] as unknown[], { ms: 0 }]
     const ignore = () => {}
-    const logger = { debug: ignore, warn: ignore, error: ignore, info: (_: string, line?: object) => lines.push(line) }
+    const logger = { info: ignore, warn: ignore, error: ignore, debug: (_: string, line?: object) => lines.push(line) }
     const log = new ExpiryLog(logger, () => clock.ms)
     for (let i = 0; i < 200; i++) log.add('list', `reply-${i}`)
     log.add('stream', 'orders')

@@ -32,7 +32,7 @@ export function useProtocols() {
       (level: string) =>
       (message: string, fields: LogFields = {}) =>
         void (message === 'audit' && auditLines.push({ ...fields, level }))
-    const logger = { debug: ignore, info: at('info'), warn: at('warn'), error: ignore }
+    const logger = { debug: at('debug'), info: ignore, warn: at('warn'), error: ignore }
     const secrets = { tokens: ['master'], accessKeySecret: 'the value that all nodes share, 0123456789' }
     mesh = await LoopbackMesh.start({ amqp: PORT, kafka: PORT, sqs: PORT, redis: PORT, logger, ...secrets }, 1)
     root = await connect({ servers: mesh.urls, token: 'master' })
