@@ -22,8 +22,14 @@ import {
   type StorageOptions,
   storagePlaces,
 } from './open-storage.ts'
-import { type CopyOptions, restoreCheckpoint, saveCheckpoint } from './repair/checkpoint-copy.ts'
-import { readLogContents } from './repair/log-contents.ts'
+import {
+  type CopyOptions,
+  lacksCopy,
+  restoreCheckpoint,
+  saveCheckpoint,
+  withCheckpoints,
+} from './repair/checkpoint-copy.ts'
+import { type LogContents, readLogContents } from './repair/log-contents.ts'
 import { lostEntries, lostFiles } from './repair/losses.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
 import { quarantine, quarantineFiles } from './start/quarantine.ts'
@@ -92,7 +98,12 @@ const STREAM_FILES = 'segment files of streams'
 const UNCHECKED =
   "the segment files of streams, which 'meshmq backup --data' verifies, and objects in a bucket, which 'meshmq bucket check' verifies"
 
+const NO_COPY = 'an earlier repair has accepted damage in the log, and no copy of the checkpoint covers it'
+
 const meanings = {
+  noCopy:
+    'The node can be started. But if its store gets damaged too, all that follows the accepted damage is lost. ' +
+    'Accepting saves a copy of the checkpoint to prevent that, and gives up no data.',
   store:
     'Accepting moves the store to a lost-* folder; where there are other voters, a start does so too. The next start takes the identity from the log, ' +
     'and the node is in doubt until the other voters have verified its log; checkpoints come from the leader. If the node is the only ' +
@@ -211,10 +222,28 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
     return { nodeId, findings, meaning, accept: () => acceptWithoutStore(options) }
   }
   const isIntact = mark === undefined && origin === 'stored' && !doubts.isDamaged && !log.forgets
-  if (isIntact) return { nodeId, findings }
+  if (isIntact) {
+    const { firstIndex = 1, soleVoter } = log
+    const self = { id: nodeId, incarnation: identity.incarnation }
+    const mayNeedCopy = soleVoter === true && firstIndex > 1
+    if (!mayNeedCopy || !(await lacksCopy(options, self, await contentsOf(options, identity), firstIndex)))
+      return { nodeId, findings }
+    const accept = async () => ({
+      losses: [],
+      checkpointCopy: await withCheckpoints(options, options.dataDir, (own) => saveCheckpoint(options, own)),
+    })
+    return { nodeId, findings: [...findings, NO_COPY], meaning: meanings.noCopy, accept }
+  }
   const meaning =
     log.soleVoter === undefined ? meanings.unknownVoters : log.soleVoter ? meanings.soleVoter : meanings.voter
   return { nodeId, findings, meaning, accept: () => accept(options, identity, log) }
+}
+
+function contentsOf(
+  { files, dataDir, messagesIn }: RepairOptions,
+  { nodeId, incarnation }: Identity,
+): Promise<LogContents> {
+  return readLogContents(new SegmentFiles(files, storagePlaces(dataDir).log, { nodeId, incarnation }), messagesIn)
 }
 
 /** A repair opens only directories that already have an identity, so it never needs a new incarnation. */
@@ -228,6 +257,8 @@ interface LogFindings {
   readonly forgets: boolean
   readonly membership: Entry | undefined
   readonly soleVoter: boolean | undefined
+  /** Absent if recovery has found something to report. */
+  readonly firstIndex?: number
 }
 
 /** Runs the log's recovery to find damage, but aborts it before it would repair or truncate anything. */
@@ -250,7 +281,8 @@ async function inspectLog(
     const mismatch = findMismatch(recovered, checkpoints.current)
     const membership = newestMembership(recovered.memberships.at(-1), checkpointed)
     const findings = mismatch ? [mismatch.what] : []
-    return { findings, forgets: mismatch?.forgets === true, membership, soleVoter: isSoleVoter(self, membership) }
+    const soleVoter = isSoleVoter(self, membership)
+    return { findings, forgets: mismatch?.forgets === true, membership, soleVoter, firstIndex: recovered.firstIndex }
   } catch (error) {
     if (report === undefined) throw error
     const membership = newestMembership(report.membership, checkpointed)
@@ -270,25 +302,22 @@ function describe(
   return { findings, forgets: soleVoter === true ? damages.length > 0 : forgets, membership, soleVoter }
 }
 
-async function accept(
-  options: RepairOptions,
-  { nodeId, incarnation }: Identity,
-  log: LogFindings,
-): Promise<Acceptance> {
+async function accept(options: RepairOptions, identity: Identity, log: LogFindings): Promise<Acceptance> {
+  const { nodeId, incarnation } = identity
+  const self = { id: nodeId, incarnation }
   const { files, dataDir } = options
   const places = storagePlaces(dataDir)
-  const contents = await readLogContents(
-    new SegmentFiles(files, places.log, { nodeId, incarnation }),
-    options.messagesIn,
-  )
-  const restored =
-    log.soleVoter === false ? undefined : await restoreCheckpoint(options, { id: nodeId, incarnation }, contents)
+  const contents = await contentsOf(options, identity)
+  const restored = log.soleVoter === false ? undefined : await restoreCheckpoint(options, self, contents)
   const { membership } = log
   const soleVoter = restored !== undefined || log.soleVoter
   const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, generateIncarnation })
   const { firstIndex, lastIndex } = storage.wal.group(options.group).recovered()
   // The copy comes first, so that an interrupted repair does not leave accepted damage without one.
-  const needsCopy = soleVoter === true && firstIndex > 1 && storage.report.damages.length > 0
+  const needsCopy =
+    soleVoter === true &&
+    firstIndex > 1 &&
+    (storage.report.damages.length > 0 || (await lacksCopy(options, self, contents, firstIndex)))
   const copy = needsCopy ? await saveCheckpoint(options, storage.checkpoints) : undefined
   const isEndUnknown = soleVoter !== true || storage.report.forgets || firstIndex > contents.lastIndex + 1
   const losses = lostEntries(contents, lastIndex, isEndUnknown)

@@ -87,6 +87,25 @@ it.for(['deleted', 'damaged', 'of another node'])(
   },
 )
 
+it.for(['deleted', 'damaged', 'older than the damage'])('saves the checkpoint again if its copy is %s', async (how) => {
+  let { dataDir, copy } = await repairedOnce()
+  await run(dataDir, 10, 15)
+  if (how === 'older than the damage') {
+    damage(dataDir, 12)
+    copy = (await accept(dataDir)).checkpointCopy!
+  }
+  expect(await accept(dataDir)).toMatchObject({ findings: [], accepted: false })
+  if (how === 'damaged') breakStore(copy)
+  else rmSync(copy, { recursive: true })
+  const findings = [expect.stringContaining('no copy of the checkpoint')]
+  expect(await repairNode(dataDir)).toMatchObject({ findings, accepted: false })
+  expect(await accept(dataDir)).toMatchObject({ findings, losses: [], checkpointCopy: expect.any(String) })
+  expect(await accept(dataDir)).toMatchObject({ findings: [], accepted: false })
+  breakStore(dataDir)
+  await accept(dataDir)
+  expect(await run(dataDir)).toMatchObject({ ready: 15 })
+})
+
 it('prints the entries and messages that a cut gives up, and counts them only once', async () => {
   const [running, dataDir] = [folder(), folder()]
   // The copy of a running node has no checkpoint.

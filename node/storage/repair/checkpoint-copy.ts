@@ -34,25 +34,50 @@ export async function saveCheckpoint(options: CopyOptions, checkpoints: Checkpoi
 }
 
 /** Installs the newest intact copy of this node that the log continues, unless the store's checkpoint is as new. */
-export async function restoreCheckpoint(
+export function restoreCheckpoint(
   options: CopyOptions,
   self: Member,
   log: LogContents,
 ): Promise<SnapshotMark | undefined> {
-  const { files, dataDir } = options
-  const restore = (copy: Checkpoints) =>
-    withCheckpoints(options, dataDir, async (own) => {
-      const mark = copy.current?.mark
-      if (mark === undefined || mark.index <= (own.current?.mark.index ?? 0)) return undefined
-      const isContinued =
-        log.lastIndex === mark.index || log.entries.get(mark.index + 1)?.previousTerm === termBits(mark.term)
-      if (!isContinued || !isSoleVoter(self, mark.membership) || (await options.whyUnreadable?.(copy))) return undefined
+  return findCopy(options, self, log, (copy, mark) =>
+    withCheckpoints(options, options.dataDir, async (own) => {
+      if (mark.index <= (own.current?.mark.index ?? 0)) return false
       await copyCheckpoint(copy, own)
-      return mark
-    })
+      return true
+    }),
+  )
+}
+
+/** Whether the log has accepted damage, and no copy reaches `firstIndex`, from which on the log has no gap. */
+export async function lacksCopy(
+  options: CopyOptions,
+  self: Member,
+  log: LogContents,
+  firstIndex: number,
+): Promise<boolean> {
+  if (!log.hasAcceptedDamage) return false
+  return (await findCopy(options, self, log, async (_, mark) => mark.index >= firstIndex - 1)) === undefined
+}
+
+/** Offers this node's intact copies that the log continues, newest first, until one is taken. */
+async function findCopy(
+  options: CopyOptions,
+  self: Member,
+  log: LogContents,
+  take: (copy: Checkpoints, mark: SnapshotMark) => Promise<boolean>,
+): Promise<SnapshotMark | undefined> {
+  const { files, dataDir } = options
+  const offer = async (copy: Checkpoints) => {
+    const mark = copy.current?.mark
+    if (mark === undefined) return undefined
+    const isContinued =
+      log.lastIndex === mark.index || log.entries.get(mark.index + 1)?.previousTerm === termBits(mark.term)
+    if (!isContinued || !isSoleVoter(self, mark.membership) || (await options.whyUnreadable?.(copy))) return undefined
+    return (await take(copy, mark)) ? mark : undefined
+  }
   for (const name of (await files.list(dataDir)).filter((each) => /^lost-\d+$/.test(each)).reverse()) {
     if (!(await files.list(join(dataDir, name))).includes(COPY)) continue
-    const mark = await withCheckpoints(options, join(dataDir, name, COPY), restore).catch((error) =>
+    const mark = await withCheckpoints(options, join(dataDir, name, COPY), offer).catch((error) =>
       isStoreDamaged(error) ? undefined : Promise.reject(error),
     )
     if (mark !== undefined) return mark
@@ -60,7 +85,7 @@ export async function restoreCheckpoint(
   return undefined
 }
 
-async function withCheckpoints<Value>(
+export async function withCheckpoints<Value>(
   options: CopyOptions,
   dataDir: string,
   use: (checkpoints: Checkpoints) => Promise<Value>,

@@ -10,6 +10,7 @@ export interface LogContents {
   readonly lastIndex: LogIndex
   /** `previousTerm` is 0 for an entry that was only retained for its messages. */
   readonly entries: ReadonlyMap<LogIndex, { readonly previousTerm: number; readonly messages: number }>
+  readonly hasAcceptedDamage: boolean
 }
 
 export async function readLogContents(
@@ -17,7 +18,7 @@ export async function readLogContents(
   messagesIn: (command: Uint8Array) => number = () => 0,
 ): Promise<LogContents> {
   const entries = new Map<LogIndex, { previousTerm: number; messages: number }>()
-  let lastIndex = 0
+  let [lastIndex, hasAcceptedDamage] = [0, false]
   const endAt = (index: LogIndex) => {
     if (index < lastIndex) for (const each of entries.keys()) if (each > index) entries.delete(each)
     lastIndex = index
@@ -28,6 +29,7 @@ export async function readLogContents(
       for (const { header, body } of records) {
         const { type, index, previousTerm, isRetained } = header
         if (type === RecordType.groupState && body !== undefined) endAt(decodeLogEnd(body).lastIndex)
+        hasAcceptedDamage ||= type === RecordType.acceptedDamage
         if (type === RecordType.base) endAt(index)
         if (!isEntryType(type) || (isRetained && entries.has(index))) continue
         if (!isRetained) endAt(index)
@@ -35,5 +37,5 @@ export async function readLogContents(
       }
     }
   }
-  return { lastIndex, entries }
+  return { lastIndex, entries, hasAcceptedDamage }
 }
