@@ -43,6 +43,27 @@ it('never says "equal" while the source hides keys from its user', async () => {
   }
 })
 
+it('never says "equal" while the destination hides keys from its user', async () => {
+  const [from, { root, allow, url }] = [redisAt(other()), await withUser()]
+  const own = ['mail.#', 'meshmq:migration:*']
+  await allow({ read: own, write: own })
+  await from.set('mail.out', 1)
+  expect((await migrate(from, url)).stdout).toContain('both sides are equal')
+  await root.set('video.out', 1)
+  const error = /the destination has 1 more keys than its user can list/
+  for (const flags of [[], ['--match', '*.out']])
+    expect(await migrate(from, url, '--verify', ...flags)).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(error),
+    })
+  await expectRefusal(root, error, from, url)
+  for (const flag of ['--verify', '--replace']) {
+    const { code, stdout } = await migrate(from, url, flag, '--match', 'mail.*')
+    expect([code, stdout]).toEqual([0, expect.stringContaining("1 keys: the destination's user cannot see 1 others")])
+    expect(stdout).not.toContain('equal')
+  }
+})
+
 it('does not delete a key that the source denies to its user, although the pattern looks allowed', async () => {
   const [{ root, allow, url }, to] = [await withUser(), redisAt(other())]
   await allow({ read: ['#'] }, { read: ['mail.private'] })

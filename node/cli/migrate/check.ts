@@ -85,9 +85,8 @@ export async function check(
     problems.push(
       `FROM is an unfinished copy of TO: swap the URLs, or delete the key ${opposite} of FROM to go this way`,
     )
-  const hidden = await hiddenKeys(migration)
-  if (hidden !== undefined) {
-    // During a dry run, the source's programs may still be adding and deleting keys.
+  for (const hidden of await hiddenKeys(migration)) {
+    // During a dry run, programs may still be adding and deleting keys.
     const isRefused = hidden.problem !== undefined && !(isDryRun && hidden.isEstimate)
     if (isRefused) problems.push(hidden.problem)
     else warnings.push(hidden.problem ?? hiddenWarning(hidden))

@@ -100,12 +100,14 @@ async function verifyPhase({ migration, options, report, marker, isResumed }: Ru
   report.warnUnlessChecked(withheldWarnings(migration))
   const callsBefore = source.calls
   const hidden = await hiddenKeys(current)
-  if (hidden?.problem !== undefined) throw new MeshError('Precondition', `nothing was compared: ${hidden.problem}`)
-  if (hidden !== undefined) report.warnUnlessChecked([hiddenWarning(hidden)])
+  const problems = hidden.flatMap(({ problem }) => problem ?? [])
+  if (problems.length > 0) throw new MeshError('Precondition', `nothing was compared: ${problems.join('; ')}`)
+  report.warnUnlessChecked(hidden.map(hiddenWarning))
   const verification = await withProgress('verifying', report.selectedKeys, (onProgress) =>
     verify(current, marker.startedMs, onProgress),
   )
-  await report.compared({ ...verification, ...(hidden && { hiddenKeys: hidden.count }) })
+  for (const { side, count } of hidden) verification[side === 'source' ? 'hiddenKeys' : 'hiddenDestinationKeys'] = count
+  await report.compared(verification)
   if (verification.differences > 0) {
     const writes = await writesSince(source, marker.calls)
     report.addSourceWrites(writes)

@@ -61,9 +61,11 @@ export class Report {
   }
 
   verified(): Promise<void> {
-    const { keys, hiddenKeys } = this.#results.verification!
-    const limited = `the source's user cannot see ${hiddenKeys} others, which were not compared`
-    return this.#say(`verified ${keys} keys: ${hiddenKeys === undefined ? 'both sides are equal' : limited}`)
+    const { keys, hiddenKeys: source, hiddenDestinationKeys: destination } = this.#results.verification!
+    const limits = Object.entries({ source, destination }).flatMap(([side, count]) =>
+      count === undefined ? [] : `the ${side}'s user cannot see ${count} others, which were not compared`,
+    )
+    return this.#say(`verified ${keys} keys: ${limits.join('; ') || 'both sides are equal'}`)
   }
 
   warn(warning: string): Promise<void> {

@@ -15,7 +15,9 @@ export interface Verification {
   keys: number
   differences: number
   /** The keys that the source hides from its user, and that the pattern may select. Absent if there are none. */
-  readonly hiddenKeys?: number
+  hiddenKeys?: number
+  /** The same for the destination. */
+  hiddenDestinationKeys?: number
   /** The first differences. */
   readonly examples: { readonly key: string; readonly difference: string }[]
 }
