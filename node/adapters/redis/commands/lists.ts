@@ -3,6 +3,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
+import type { LogRange } from '../../../../wire/redis/results.ts'
 import { type Args, integer, timeoutMs, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
 import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
@@ -18,7 +19,7 @@ import {
   sharedWriting,
   type UnpredictedList,
 } from '../command.ts'
-import type { Reads } from '../execution/reads.ts'
+import { isLoss, type Reads } from '../execution/reads.ts'
 import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
@@ -58,9 +59,26 @@ function planPop(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
   const result = plan.add({ type: 'pop', ...operation })
   return async () => {
     const { name, logRanges } = succeeded(result())
-    // Skip the size limit for replies. The popped elements have already left their list, so an error would lose them.
-    return { name, values: (await plan.reads.messages(logRanges, { bytes: 0, add() {} })).map(stringOf) }
+    return { name, values: (await poppedMessages(plan, name, logRanges)).map(stringOf) }
   }
+}
+
+/**
+ * The popped elements have already left their list, so an error would lose them. Hence this ignores the size limit for
+ * replies, and leaves out lost messages. It fails if all are lost, since an empty reply would mean an empty list.
+ */
+async function poppedMessages({ reads, connection }: Plan, name: string | undefined, logRanges: readonly LogRange[]) {
+  const read = (ranges: readonly LogRange[]) => reads.messages(ranges, { bytes: 0, add() {} })
+  return read(logRanges).catch(async (thrown: unknown) => {
+    if (!isLoss(thrown)) throw thrown
+    const parts: Uint8Array[][] = []
+    for (const range of logRanges)
+      parts.push(await read([range]).catch((each) => (isLoss(each) ? [] : Promise.reject(each))))
+    const intact = parts.flat()
+    const count = logRanges.reduce((sum, range) => sum + range.count, 0) - intact.length
+    connection.services.host.config.logger.warn('a Redis pop has skipped lost messages', { queue: name, count })
+    return intact.length > 0 ? intact : Promise.reject(thrown)
+  })
 }
 
 function pop(end: ListEnd): PlannedCommand {

@@ -2,14 +2,14 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { isRead, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
-import { errorOf, wrongType } from '../../../keyspace/base/errors.ts'
+import { errorOf, refusal, wrongType } from '../../../keyspace/base/errors.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
 import { reportNameConflict } from '../../shared/names.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import type { Answer, Connection } from '../command.ts'
 import { UnknownOutcome } from './frames.ts'
 import type { PlannedAnswer, Step } from './planner.ts'
-import { ReplyTooLarge } from './reads.ts'
+import { isLoss, ReplyTooLarge } from './reads.ts'
 import type { Blocked } from './waiters.ts'
 
 /** The operations that deliver pending entries again: those of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
@@ -53,6 +53,8 @@ function failureOf(connection: Connection, { count, writes, operations }: Planne
   if (thrown instanceof MeshError && writes && redeliversOffloaded(connection, operations)) {
     return errorOf({ code: thrown.code, message: `the entries are pending for this consumer, but ${thrown.message}` })
   }
+  // A client that reconnects would meet a lost message again, and never learn the cause.
+  if (isLoss(thrown) && writes && count === 1) return refusal(`the command was applied, but ${thrown.message}`)
   if (thrown instanceof MeshError && (writes || thrown.outcome !== 'not-applied'))
     throw new UnknownOutcome(thrown.message)
   if (thrown instanceof ReplyTooLarge && writes) throw new UnknownOutcome(thrown.text)

@@ -42,6 +42,11 @@ export class BecameResident extends MeshError {
   }
 }
 
+/** Whether a read has failed because no node has the message. */
+export function isLoss(thrown: unknown): thrown is MeshError & { readonly code: 'OffsetGone' } {
+  return thrown instanceof MeshError && thrown.code === 'OffsetGone'
+}
+
 export class ReplySize {
   bytes = 0
   readonly add: (bytes: number) => void
