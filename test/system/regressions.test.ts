@@ -43,7 +43,7 @@ replay('system', runSeed, [
 
 replay('system:protocols', runProtocolSeed, [
   // test/raft/bootstrap.test.ts
-  ['a new cluster began with the first machine version if a member had crashed right after its vote', 80_000_521],
+  ['a new cluster began with the first machine version if a member crashed after its vote', 80_000_521, 80_000_704],
   // Mistakes of the simulator
   ['the audit read at a node with hidden damage, and counted its exit as a failure', 168],
   ['a node that was held back did not stall in long scripts', 189],
