@@ -22,6 +22,9 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   queueStats: ['see', 'owner'],
   isEmpty: ['read'],
   needsRenewal: ['read'],
+  // These two guard deletions, so they serve every user who may delete.
+  hasBlockedPops: ['delete', 'manage'],
+  hasOtherReaders: ['delete stream', 'manage'],
   sharedQueueNames: ['see'],
   keepsDeadLetters: ['see'],
   deadLetterSources: ['see'],
@@ -138,6 +141,13 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     queueStats: lookup('queueStats', queues.statsWithoutBindings),
     isEmpty: lookup('isEmpty', (name) => queues.isEmptyAt(name, replica.wallNow())),
     needsRenewal: lookup('needsRenewal', (name) => queues.needsRenewal(name, replica.wallNow())),
+    hasBlockedPops: (name) =>
+      queues.kindOf(name) === 'queue' && queues.blockedPopsOn(name) > 0 && allows('hasBlockedPops', name),
+    hasOtherReaders: async (name) => {
+      const stream = lookup('hasOtherReaders', streams.idOf)(name)
+      if (stream === undefined) return false
+      return (await filterInSlices(machine.health.streamReaders(stream), (each) => each?.isAmqp === false)).length > 0
+    },
     sharedQueueNames: async (prefix) => {
       // The names are collected in a set, since the scan returns a queue twice if it is deleted and created again
       // meanwhile.

@@ -77,6 +77,8 @@ export interface SessionView {
    * an adapter may answer an empty poll from the replica, after `cluster.catchUp`.
    */
   needsRenewal(queue: string): boolean | undefined
+  /** Whether a Redis client is blocked in a pop of the queue. */
+  hasBlockedPops(queue: string): boolean
   /** The queues that are not exclusive, and whose names begin with the prefix. */
   sharedQueueNames(prefix: string): Promise<string[]>
   /** Whether the queue receives the dead letters of other queues. `deadLetterSources` returns those queues' names. */
@@ -97,6 +99,8 @@ export interface SessionView {
   streamMetadata(name: string): StreamMetadata | undefined
   allStreamMetadata(): StreamMetadata[]
   streamCounts(name: string): StreamCounts | undefined
+  /** Whether the stream has a group, even one without members, or a registered reader that is no AMQP consumer. */
+  hasOtherReaders(stream: string): Promise<boolean>
   /**
    * Describes a stream as the SDK's statistics do. For a compacted stream, only each key's current value is counted.
    */

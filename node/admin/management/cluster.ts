@@ -5,6 +5,7 @@ import { parseHostPort } from '../../config/address.ts'
 import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
 import type { Named } from './lists.ts'
+import { countReaders } from './readers.ts'
 import { visitAll } from './slices.ts'
 import type { Call } from './source.ts'
 import { depthFields, messageStats, QueueTotals } from './stats.ts'
@@ -30,7 +31,11 @@ export async function overview(call: Call): Promise<object> {
   const { report, source } = call
   const view = new View(call)
   const totals = new QueueTotals()
-  await view.visitQueues(({ counts }) => totals.add(counts, source))
+  const readersOf = await countReaders(call)
+  await view.visitQueues(({ counts }) => {
+    totals.add(counts, source)
+    totals.sums.consumers += readersOf(counts)
+  })
   const { clusterName, node, version } = report.status()
   const objects = { queues: totals.queues, consumers: totals.sums.consumers }
   const common = {

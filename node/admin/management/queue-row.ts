@@ -2,6 +2,7 @@
 import type { PolicyStats } from '../../../wire/model/policies/policy.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../wire/model/stream.ts'
+import type { ReaderCount } from './readers.ts'
 import type { Call } from './source.ts'
 import { countsOfStream, depthFields, messageStats } from './stats.ts'
 import type { HostedQueue } from './view.ts'
@@ -18,7 +19,10 @@ const policyKeys = {
 } as const
 
 /** The returned function gives undefined for a queue or stream that has been deleted since it was listed. */
-export function queueRows({ report, source }: Call): (queue: HostedQueue) => object | undefined {
+export function queueRows(
+  { report, source }: Call,
+  readersOf: ReaderCount,
+): (queue: HostedQueue) => object | undefined {
   const { node, leader = node, members } = report.status()
   const voters = members.filter(({ role }) => role === 'voter')
   const replicas = {
@@ -29,7 +33,7 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
   return ({ vhost, name, counts }) => {
     if (counts.id === undefined) {
       const stream = source.replica.machine.streams.counts(counts.name)
-      return stream && { name, vhost, node: leader, ...streamFields(stream), ...replicas }
+      return stream && { name, vhost, node: leader, ...streamFields(stream, readersOf(counts)), ...replicas }
     }
     const stats = source.replica.machine.queues.statsWithoutBindings(counts.name)
     if (stats === undefined) return undefined
@@ -63,7 +67,7 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
       arguments: declared,
       ...policyNames(stats.policies),
       effective_policy_definition: policy,
-      consumers: stats.consumers,
+      consumers: stats.consumers + readersOf(counts),
       message_stats: messageStats(stats, source.rates.ratesOf(counts.id)),
       ...depthFields(stats),
       ...(type === 'quorum' && replicas),
@@ -75,7 +79,7 @@ function policyNames(policies: PolicyStats | undefined): object {
   return { policy: policies?.policy, operator_policy: policies?.operatorPolicy }
 }
 
-function streamFields(stream: StreamCounts): object {
+function streamFields(stream: StreamCounts, consumers: number): object {
   const { durable: _, autoDelete: __, hasDefaultType: ___, ...declared } = stream.amqp ?? {}
   return {
     type: 'stream',
@@ -87,7 +91,7 @@ function streamFields(stream: StreamCounts): object {
     arguments: { ...declared, 'x-queue-type': 'stream' },
     ...policyNames(stream.policies),
     effective_policy_definition: stream.policies?.definition ?? {},
-    consumers: 0,
+    consumers,
     message_stats: { publish: stream.appended },
     ...depthFields(countsOfStream(stream)),
   }

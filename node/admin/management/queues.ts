@@ -2,13 +2,15 @@
 import { notFound } from './errors.ts'
 import { arranged } from './lists.ts'
 import { queueRows } from './queue-row.ts'
+import { countReaders } from './readers.ts'
 import type { RegexFilter } from './regex-filter.ts'
 import type { RowList } from './response.ts'
 import type { Call } from './source.ts'
 import { type HostedQueue, View } from './view.ts'
 
-export function showQueue(call: Call, vhost: string, name: string): object {
-  const row = queueRows(call)(new View(call).queue(vhost, name))
+export async function showQueue(call: Call, vhost: string, name: string): Promise<object> {
+  const queue = new View(call).queue(vhost, name)
+  const row = queueRows(call, await countReaders(call, queue.counts))(queue)
   if (row === undefined) throw notFound()
   return row
 }
@@ -18,5 +20,5 @@ export async function listQueues(call: Call, regexes: RegexFilter, vhost?: strin
   if (vhost !== undefined) view.checkHost(vhost)
   const all: HostedQueue[] = []
   await view.visitQueues((queue) => all.push(queue), vhost)
-  return await arranged(all, call.query, regexes, queueRows(call))
+  return await arranged(all, call.query, regexes, queueRows(call, await countReaders(call)))
 }

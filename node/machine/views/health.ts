@@ -1,6 +1,7 @@
 /** Read-only access for finding and solving problems: the groups of all kinds, backlogs, and the use of limits. */
 import type { GroupKind, SeekPlan } from '../../../wire/model/management/groups.ts'
 import type { NearLimit } from '../../../wire/model/management/problems.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { GroupStart } from '../../../wire/model/stream.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { StreamSegment } from '../base/segment.ts'
@@ -23,6 +24,23 @@ export class HealthView extends View {
   /** Yields the groups of the SDK, Kafka and Redis. Groups may be created or deleted during the iteration. */
   *groups({ hasOffsets = false } = {}): IterableIterator<GroupView> {
     for (const source of Object.values(sources)) yield* source.all(this.state, hasOffsets)
+  }
+
+  /**
+   * Yields the groups and the registered readers of all streams, or of the stream with the id `only`. Yields undefined
+   * for each session or group that it passes over, so that the caller can pause. The state may change meanwhile.
+   */
+  *streamReaders(only?: number): IterableIterator<{ stream: number; count: number; isAmqp: boolean } | undefined> {
+    const isWanted = (stream: number) => only === undefined || stream === only
+    for (const group of this.groups()) {
+      const stream = group.stream.id
+      yield isWanted(stream) ? { stream, count: group.summary().members, isAmqp: false } : undefined
+    }
+    for (const { streamReaders, protocol } of this.state.sessions.values()) {
+      yield undefined
+      for (const { stream } of streamReaders?.values() ?? [])
+        yield isWanted(stream) ? { stream, count: 1, isAmqp: protocol !== Protocol.redis } : undefined
+    }
   }
 
   group(kind: GroupKind, streamName: string, name: string): GroupView | undefined {

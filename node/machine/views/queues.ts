@@ -59,6 +59,7 @@ export class QueuesView extends View {
   readonly receivesOf = this.query(
     ({ queues, blockedPops }, name: string) => (queues.get(name)?.receives ?? 0) + blockedPops.countOn(name),
   )
+  readonly blockedPopsOn = this.query(({ blockedPops }, name: string) => blockedPops.countOn(name))
   /** The number of ready dead letters in the queue, by origin and reason. */
   readonly deadLetters = this.query(({ queues }, name: string) => queues.get(name)?.backlog.deadLetters?.counts() ?? [])
   readonly deadLetterSources = this.query((state, name: string) => {

@@ -50,6 +50,7 @@ export class StreamsView extends View {
   readonly boundSinceMs = this.#byName(({ bindings }, topic: string) =>
     Math.min(...[...bindings].flatMap(([pattern, boundMs]) => (topicMatches(pattern, topic) ? boundMs : []))),
   )
+  readonly idOf = this.#byName(({ id }) => id)
   readonly counts = this.#byName(streamCountsOf)
   readonly metadata = this.#byName(metadataOf)
   readonly lastOffsetOf = this.#byName(lastOffsetOf)

@@ -36,6 +36,7 @@ const views = new Map<string, SessionView>()
 let node: Node
 let host: AdapterHost
 let root: Client
+let writer: Redis
 let binding: ReplicaBinding
 let streamId: number
 let cursor: StreamCursor
@@ -92,9 +93,10 @@ beforeAll(async () => {
   await root.stream('shop.produced').declare({ retention: 'forever' })
   batch.add('shop.produced', Uint8Array.of(0, 1))
   await raw.sendBatch(batch, 60_000)
-  const writer = new Redis({ host: '127.0.0.1', port: node.adapterPorts.redis!, password: 'master' })
+  writer = new Redis({ host: '127.0.0.1', port: node.adapterPorts.redis!, password: 'master' })
   await writer.xgroup('CREATE', 'shop.events', 'readers', '0')
-  writer.disconnect()
+  writer.blpop('shop.failed', 0).catch(() => {})
+  await eventually(() => probes.hasBlockedPops(view))
   binding = view.bindingsFrom('shop.topic')![0]!
   streamId = view.streamMetadata('shop.events')!.id
   cursor = { identity: (await view.streamInfo('shop.events')).identity, offsets: [0], waitMs: 0 }
@@ -103,6 +105,7 @@ beforeAll(async () => {
 })
 
 afterAll(async () => {
+  writer.disconnect()
   await Promise.all(clients.map((client) => client.close()))
   await node.stop()
   rmSync(dataDir, { recursive: true, force: true })
@@ -172,6 +175,8 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   nextPopped: (view) => view.nextPopped('shop.list', 'left') !== undefined,
   feedsOthers: (view) => view.feedsOthers('shop.events') !== undefined,
   unread: (view) => view.unread('shop.events', 'readers') !== undefined,
+  hasBlockedPops: (view) => view.hasBlockedPops('shop.failed'),
+  hasOtherReaders: (view) => view.hasOtherReaders('shop.events'),
   needsOf: (view) =>
     view.needsOf({ operations: [{ type: 'range', name: 'shop.events', from: '5-0', to: '6-0', max: 1 }] }).length > 0,
 }
@@ -182,6 +187,7 @@ const READING =
 
 function servedBy(member: ViewMember): UserName[] {
   if (member.startsWith('transaction')) return ['operator']
+  if (/^has(BlockedPops|OtherReaders)/.test(member)) return ['configure', 'operator']
   if (member === 'targetProtocol') return ['write', 'publish']
   if (member.startsWith('consumerGroup')) return ['queues', 'read', 'configure']
   if (/^(exchange|bindings)/.test(member)) return [...SEEING, 'publish']

@@ -1,8 +1,8 @@
 /** The routes that declare, purge and delete queues and streams. Those that list them are in node/admin/management/. */
 import { queueSchema } from '../definitions/file.ts'
 import { UnknownArguments } from '../mapping/unknown-arguments.ts'
+import { queueDeletion, streamDeletion } from '../methods/deletion.ts'
 import { Queues } from '../methods/queues.ts'
-import { streamDeletion } from '../methods/stream-deletion.ts'
 import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'
 
 /** Returns the AMQP methods for the queues of a virtual host, so that a route behaves as an AMQP client's call does. */
@@ -22,10 +22,9 @@ export async function putQueue(call: Call, vhost: string, name: string): Promise
 export async function deleteQueue(call: Call, vhost: string, name: string): Promise<Reply> {
   const { raw, services, query } = call
   const queue = hostNamed(call, vhost).fullName(name)
-  const [ifEmpty, ifUnused] = [query.get('if-empty') === 'true', query.get('if-unused') === 'true']
-  if (services.publicFacts.kindOf(queue) === 'stream')
-    await raw.command(await streamDeletion(services, raw.session, queue, ifEmpty))
-  else await raw.command({ type: 'deleteQueue', queue, ifEmpty, ifUnused })
+  const conditions = { ifEmpty: query.get('if-empty') === 'true', ifUnused: query.get('if-unused') === 'true' }
+  const deletion = services.publicFacts.kindOf(queue) === 'stream' ? streamDeletion : queueDeletion
+  await raw.command(await deletion(services, raw.session, queue, conditions))
   return NO_CONTENT
 }
 

@@ -25,8 +25,8 @@ import {
 import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
+import { type Conditions, queueDeletion, streamDeletion } from './deletion.ts'
 import { isReplyAddress, REPLY_TO } from './reply-address.ts'
-import { streamDeletion } from './stream-deletion.ts'
 import { streamBehind } from './stream-reader.ts'
 
 interface Counts {
@@ -122,18 +122,21 @@ export class Queues {
 
   async delete({ queue: name, ifUnused, ifEmpty }: Methods['queue.delete']): Promise<Method> {
     const queue = this.resolve(name)
+    const conditions = { ifEmpty, ifUnused }
+    const command = queueDeletion(this.#services, this.#raw.session, this.#host.fullName(queue), conditions)
     // `countQueue` and `deleteQueue` are applied back to back, so the count is the number of deleted messages.
     const counting = this.#count(queue).catch((error: unknown) => {
       if (error instanceof AmqpError && error.code === 404) return undefined
       throw error
     })
-    const deleting = this.#raw.command({ type: 'deleteQueue', queue: this.#host.fullName(queue), ifUnused, ifEmpty })
+    const deleting = this.#raw.command(command)
     deletions.set(this.#host, (deletions.get(this.#host) ?? 0) + 1)
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
     deletions.set(this.#host, deletions.get(this.#host)! - 1)
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
-    if (deleted.status === 'rejected' && this.#streamOf(queue, deleted.reason)) await this.#deleteStream(queue, ifEmpty)
+    if (deleted.status === 'rejected' && this.#streamOf(queue, deleted.reason))
+      await this.#deleteStream(queue, conditions)
     if (deleted.status === 'rejected' && !hasCode(deleted.reason, 'NotFound')) {
       if (!hasCode(deleted.reason, 'Precondition')) throw deleted.reason
       if (ifUnused && consumers > 0) throw new AmqpError(406, `${named(this.#host, 'queue', queue)} in use`)
@@ -143,12 +146,11 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
-  /** As in RabbitMQ, `if-unused` has no effect on a stream. */
-  async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
+  async #deleteStream(queue: string, conditions: Conditions): Promise<void> {
     await this.#raw
-      .command(await streamDeletion(this.#services, this.#raw.session, this.#host.fullName(queue), ifEmpty))
+      .command(await streamDeletion(this.#services, this.#raw.session, this.#host.fullName(queue), conditions))
       .catch((error: unknown) => {
-        throw ifEmpty && hasCode(error, 'Precondition')
+        throw conditions.ifEmpty && hasCode(error, 'Precondition')
           ? new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
           : error
       })
