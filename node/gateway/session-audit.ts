@@ -32,6 +32,8 @@ export class SessionAudit {
    * already in the audit log, so the call needs no line of its own.
    */
   readonly #calls = new Map<AdapterCall, boolean>()
+  /** The calls that may recover from a rejection, each with the function that logs its last one. */
+  readonly #holds = new Set<{ readonly call: AdapterCall; log: () => void }>()
 
   constructor(address: string | undefined, now: () => number, write: (line: Line, level?: AuditLevel) => void) {
     this.#address = address
@@ -49,7 +51,23 @@ export class SessionAudit {
     const calls = matching.length > 0 ? matching : all
     if (code !== undefined) for (const call of calls) this.#calls.set(call, true)
     const from = this.#address ?? ([...new Set(calls.map((call) => call.from))].join(' or ') || undefined)
-    this.#log({ from, action, subject, ...(detail !== undefined && { detail }), result: code ?? 'done' }, limit)
+    const line = { from, action, subject, ...(detail !== undefined && { detail }), result: code ?? 'done' }
+    const holds = [...this.#holds].filter(({ call }) => call.action === action && call.subject === subject)
+    if (code === undefined || code === 'Forbidden' || holds.length === 0) return this.#log(line, limit)
+    for (const hold of holds) hold.log = () => this.#log(line, limit)
+  }
+
+  async holdRejections<T>(call: AdapterCall, outcome: Promise<T>): Promise<T> {
+    const hold = { call, log: () => {} }
+    this.#holds.add(hold)
+    try {
+      return await outcome
+    } catch (error) {
+      hold.log()
+      throw error
+    } finally {
+      this.#holds.delete(hold)
+    }
   }
 
   rejected({ from = this.#address, action, subject, isRoutine }: AdapterCall, result: string): void {

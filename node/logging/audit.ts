@@ -39,6 +39,13 @@ export interface AdapterAudit {
    * unless the cluster has already rejected one of the call's commands.
    */
   begin(call: AdapterCall): (code?: string) => void
+  /** Holds back the rejections of the call's command until `outcome` settles, and logs the last one if it rejects. */
+  holdRejections<T>(call: AdapterCall, outcome: Promise<T>): Promise<T>
+}
+
+/** For a call that can succeed although the cluster rejects one of its commands. Its success logs no rejection. */
+export function recoverable<T>(audit: AdapterAudit | undefined, call: AdapterCall, outcome: Promise<T>): Promise<T> {
+  return audit?.holdRejections(call, outcome) ?? outcome
 }
 
 export type AuditLevel = 'debug' | 'warn'

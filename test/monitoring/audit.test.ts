@@ -118,6 +118,7 @@ describe('one audit line', () => {
   it.each<Row>([
     ...changes,
     ['AMQP queue.delete', 'queue', 'deleteQueue', async (s) => (await s.amqp()).deleteQueue(s.name)],
+    ['AMQP queue.delete of a stream', 'stream', 'deleteStream', async (s) => (await s.amqp()).deleteQueue(s.name)],
     redis('LREM NAME 0 job', 'queue', 'removeMessages'),
     redis('XADD NAME MAXLEN 1 * n 1', 'stream', 'trimStream'),
   ])('for %s', async (_, setUp, action, call) => {
@@ -142,6 +143,14 @@ describe('one audit line', () => {
 
   it("for a change that would lock out another protocol's consumers", async () => {
     expect(await linesOf('owner', 'stream', grow)).toEqual(['growStream NAME Precondition'])
+  })
+
+  it.each<Row>([
+    ['queue.declare', 'list', 'configureQueue', async (s) => (await s.amqp()).assertQueue(s.name, { exclusive: true })],
+    ['queue.delete', 'queue', 'deleteQueue', async (s) => (await s.amqp()).deleteQueue(s.name, { ifEmpty: true })],
+    ['if-unused', 'stream', 'deleteStream', async (s) => (await s.amqp()).deleteQueue(s.name, { ifUnused: true })],
+  ])('for a refused AMQP call: %s', async (_, setUp, action, call) => {
+    expect(await linesOf('owner', setUp, call)).toEqual([`${action} NAME Precondition`])
   })
 
   it('for what only the AMQP adapter forbids', async () => {
@@ -170,6 +179,23 @@ describe('one audit line', () => {
 })
 
 describe('no audit line', () => {
+  const tag = (s: Scene, key: string) => s.sqs().tagQueue({ QueueUrl: s.QueueUrl, Tags: { [key]: 'x' } })
+  const create = (s: Scene, n: string) => s.sqs().createQueue({ QueueName: s.name, tags: { n } })
+  it.each<[string, SetUp, Call]>([
+    ["AMQP's declaration of a Redis list", 'list', async (s) => (await s.amqp()).assertQueue(s.name)],
+    ["AMQP's declaration of the SDK's queue", 'queue', async (s) => (await s.amqp()).assertQueue(s.name)],
+    ["AMQP's deletion of a missing queue", 'nothing', async (s) => (await s.amqp()).deleteQueue(s.name)],
+    ["AMQP's deletion of a missing exchange", 'nothing', async (s) => (await s.amqp()).deleteExchange(s.name)],
+    ["SQS's concurrent creations", 'nothing', (s) => Promise.all([...'abcdef'].map((n) => create(s, n)))],
+    ["SQS's concurrent changes", 'queue', (s) => Promise.all([...'abcdef'].map((key) => tag(s, key)))],
+  ])('with a rejection for %s, which succeeds', async (_, setUp, call) => {
+    const scene = sceneOf('owner')
+    await setUps[setUp](scene)
+    auditLines.length = 0
+    await call(scene)
+    expect(auditLines.filter(({ result }) => result !== 'done')).toEqual([])
+  })
+
   it.each(uses)('for %s', async (_, setUp, _action, call) => {
     expect(await linesOf('owner', setUp, call)).toEqual([])
   })

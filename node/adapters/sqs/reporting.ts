@@ -4,6 +4,7 @@
  */
 import { unescape as decodeLeniently } from 'node:querystring'
 import type { ErrorCode } from '../../../wire/errors.ts'
+import { recoverable } from '../../logging/audit.ts'
 import type { BatchResult } from './batch.ts'
 import { AwsError } from './codec/errors.ts'
 import type { Call } from './operation.ts'
@@ -85,7 +86,7 @@ async function audited(call: Call, { action, input, from }: Request, handle: () 
   const line = () => ({ from, action: command ?? action, subject: subjectOf(call, input as Input) })
   const end = command === undefined ? undefined : audit?.begin(line())
   try {
-    const result = await handle()
+    const result = await (end === undefined ? handle() : recoverable(audit, line(), Promise.resolve(handle())))
     end?.()
     return result
   } catch (error) {

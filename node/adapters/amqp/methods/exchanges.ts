@@ -4,6 +4,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { featureVersions } from '../../../../wire/features.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
+import { recoverable } from '../../../logging/audit.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
@@ -55,11 +56,15 @@ export class Exchanges {
       checkNotDefault(exchange)
       throw new AmqpError(403, `deletion of system ${named(this.#host, 'exchange', exchange)} not allowed`)
     }
-    const deleting = this.#raw.command({ type: 'deleteExchange', exchange: this.#host.fullName(exchange), ifUnused })
-    await deleting.catch((error: unknown) => {
-      if (hasCode(error, 'Precondition')) throw new AmqpError(406, `${named(this.#host, 'exchange', exchange)} in use`)
-      if (!hasCode(error, 'NotFound')) throw error
-    })
+    const subject = this.#host.fullName(exchange)
+    const deleting = this.#raw
+      .command({ type: 'deleteExchange', exchange: subject, ifUnused })
+      .catch((error: unknown) => {
+        if (hasCode(error, 'Precondition'))
+          throw new AmqpError(406, `${named(this.#host, 'exchange', exchange)} in use`)
+        if (!hasCode(error, 'NotFound')) throw error
+      })
+    await recoverable(this.#auditOf(this.#raw.session), { action: 'deleteExchange', subject }, deleting)
     return { name: 'exchange.delete-ok' }
   }
 

@@ -7,6 +7,7 @@ import { amqpDefaultsOf, Protocol } from '../../../../wire/model/protocol-defaul
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { messageCount, RETENTION_LIMITS, type StreamCounts } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
+import { recoverable } from '../../../logging/audit.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { reportNameConflict, VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
@@ -129,15 +130,22 @@ export class Queues {
       if (error instanceof AmqpError && error.code === 404) return undefined
       throw error
     })
-    const deleting = this.#raw.command(command)
+    // Resolves with true if the name is a stream. Deleting a queue that does not exist is not an error.
+    const attempt = this.#raw.command(command).then(
+      () => false,
+      (error: unknown) => {
+        if (!hasCode(error, 'NotFound')) throw error
+        return this.#streamOf(queue, error) !== undefined
+      },
+    )
+    const deleting = this.#recoverable('deleteQueue', queue, attempt)
     deletions.set(this.#host, (deletions.get(this.#host) ?? 0) + 1)
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
     deletions.set(this.#host, deletions.get(this.#host)! - 1)
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
-    if (deleted.status === 'rejected' && this.#streamOf(queue, deleted.reason))
-      await this.#deleteStream(queue, conditions)
-    if (deleted.status === 'rejected' && !hasCode(deleted.reason, 'NotFound')) {
+    if (deleted.status === 'fulfilled' && deleted.value) await this.#deleteStream(queue, conditions)
+    if (deleted.status === 'rejected') {
       if (!hasCode(deleted.reason, 'Precondition')) throw deleted.reason
       if (ifUnused && consumers > 0) throw new AmqpError(406, `${named(this.#host, 'queue', queue)} in use`)
       if (ifEmpty && ready > 0) throw new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
@@ -182,7 +190,7 @@ export class Queues {
       defaults: amqpDefaultsOf(settings)!,
       mustMatch: true,
     } as const
-    await this.#raw.command(command).catch(async (error: unknown) => {
+    const declaring = this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
       // Either the queue has been deleted since, or an in-memory Redis key has the name. A second try tells which.
       if (this.#publicFacts.kindOf(command.queue) === undefined) return void (await this.#raw.command(command))
@@ -192,6 +200,12 @@ export class Queues {
         this.#publicFacts.version >= featureVersions.streams && !(await keepQueue(this.#raw, this.#view, command.queue))
       if (isGone) await this.#raw.command(command)
     })
+    await this.#recoverable('configureQueue', queue, declaring)
+  }
+
+  #recoverable<T>(action: string, queue: string, outcome: Promise<T>): Promise<T> {
+    const call = { action, subject: this.#host.fullName(queue) }
+    return recoverable(this.#services.auditOf(this.#raw.session), call, outcome)
   }
 
   /** Whether the declaration is of a queue and the replica has a stream of that name, or the reverse. */
