@@ -101,8 +101,7 @@ class AmqpHandler implements ProtocolHandler {
         const line = { by: user, from: socket.remoteAddress, action: 'openVirtualHost', subject: name }
         return openVirtualHost(this.#host, name, user, () => logAudit(config.logger, { ...line, result: 'Forbidden' }))
       },
-      connect: (login, name) =>
-        logIn(socket, login, name, { describeAmqp: () => connection.describe('encrypted' in socket) }),
+      connect: (login, name) => logIn(socket, login, name, { describeAmqp: () => connection.describe(socket) }),
     })
     if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#poll())
     this.#connections.add(connection)

@@ -6,6 +6,7 @@
  * it.
  */
 
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -25,6 +26,7 @@ import { AmqpError } from './codec/errors.ts'
 import { FrameType } from './codec/frame-reader.ts'
 import { nameOf, numbersOf } from './codec/methods.ts'
 import type { Method, MethodName, Table } from './codec/types.ts'
+import { textOf } from './errors.ts'
 import { FrameStream } from './frame-stream.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { LargeBodies } from './large-bodies.ts'
@@ -131,11 +133,13 @@ export class AmqpConnection {
     this.#negotiation.start()
   }
 
-  describe(hasTls: boolean): SocketDetails['amqp'] {
+  describe(net: Socket): SocketDetails['amqp'] {
     if (this.#agreement === undefined) return undefined
     const { host, properties } = this.#agreement
     const isBlocked = this.#blockedAt !== undefined
-    return { virtualHost: host.name, channels: this.#channels.size, isBlocked, hasTls, properties }
+    const { localAddress = '', localPort: port = 0, bytesRead, bytesWritten = 0 } = net
+    const [hasTls, socket] = ['encrypted' in net, { host: localAddress, port, bytesRead, bytesWritten }]
+    return { virtualHost: host.name, channels: this.#channels.size, isBlocked, hasTls, properties, socket }
   }
 
   unblock(): void {
@@ -232,7 +236,7 @@ export class AmqpConnection {
   /** Closes the connection if its SDK client ends with an error, for example because its user was removed. */
   async #watchClient(client: Client): Promise<void> {
     for await (const status of client.status()) {
-      if (status.type === 'closed' && status.error !== undefined) this.#fail(new AmqpError(320, status.error.message))
+      if (status.type === 'closed' && status.error !== undefined) this.#fail(new AmqpError(320, textOf(status.error)))
     }
   }
 
@@ -440,7 +444,7 @@ export class AmqpConnection {
   #errorOf(reason: unknown): AmqpError {
     if (reason instanceof AmqpError) return reason
     // A MeshError means that the cluster cannot serve this client now. The code 320 invites it to reconnect.
-    if (reason instanceof MeshError) return new AmqpError(320, reason.message, { cause: reason })
+    if (reason instanceof MeshError) return new AmqpError(320, textOf(reason), { cause: reason })
     this.#options.logger.error('an AMQP connection failed', { error: reason })
     return new AmqpError(541, 'internal error; see the log of the node', { cause: reason })
   }

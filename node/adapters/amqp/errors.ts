@@ -57,9 +57,14 @@ const codes: { readonly [code in MeshError['code']]?: ReplyCode } = {
   Timeout: 320,
 }
 
+/** The SDK puts the node's WebSocket URL before some errors. That address is internal, and no use to an AMQP client. */
+export function textOf({ message }: Error): string {
+  return message.replace(/^wss?:\/\/\S+: /, '')
+}
+
 export function asAmqpError(error: unknown): unknown {
   if (!(error instanceof MeshError)) return error
-  return new AmqpError(codes[error.code] ?? 541, error.message, { cause: error })
+  return new AmqpError(codes[error.code] ?? 541, textOf(error), { cause: error })
 }
 
 /** The code under which the metrics count a message that the adapter has rejected. */

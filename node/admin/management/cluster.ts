@@ -16,6 +16,7 @@ import { View } from './view.ts'
  * they use.
  */
 export const RABBITMQ_VERSION = '3.13.0'
+const EXCHANGE_TYPES = ['direct', 'fanout', 'headers', 'topic', 'x-consistent-hash', 'x-delayed-message']
 const UINT32_MAX = 2 ** 32 - 1
 
 interface Listener {
@@ -45,6 +46,7 @@ export async function overview(call: Call): Promise<object> {
     management_version: RABBITMQ_VERSION,
     cluster_name: clusterName,
     rates_mode: 'basic',
+    exchange_types: EXCHANGE_TYPES.map((name) => ({ name, enabled: true })),
     default_queue_type: 'classic',
     queue_totals: depthFields(totals.sums),
   }

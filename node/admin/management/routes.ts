@@ -26,6 +26,11 @@ export interface Route {
   readonly remove: ((call: Call) => Promise<void>) | undefined
 }
 
+/** Tools such as Nagios's checks put `rabbit@` before the name of a node. */
+function nodeIdOf(name: string): string {
+  return name.replace(/^rabbit@/, '')
+}
+
 /** A request is served by the first route that matches its path. */
 function routeTable(
   regexes: RegexFilter,
@@ -50,13 +55,13 @@ function routeTable(
       (call, user) => closeConnections(call, { user }),
     ],
     ['nodes', 'node', async (call) => new RowList(await nodes(call))],
-    ['nodes/*', 'node', async (call, id) => (await nodes(call, id))[0]!],
+    ['nodes/*', 'node', async (call, id) => (await nodes(call, nodeIdOf(id)))[0]!],
     ['whoami', 'node', whoami],
     ['cluster-name', 'node', ({ report }) => ({ name: report.status().clusterName })],
     ['version', 'node', () => RABBITMQ_VERSION],
     ['aliveness-test/*', 'node', health.aliveness],
     ['healthchecks/node', 'node', health.alarms],
-    ['healthchecks/node/*', 'node', health.nodeHealth],
+    ['healthchecks/node/*', 'node', (call, id) => health.nodeHealth(call, nodeIdOf(id))],
     ['health/checks/alarms', 'node', health.alarms],
     ['health/checks/local-alarms', 'node', health.localAlarms],
     ['health/checks/is-in-service', 'node', health.inService],

@@ -55,6 +55,9 @@ it('lists the AMQP connections of all nodes, by virtual host, user, name and pag
   const [near, far] = [await open('ann', 'n1', 'near'), await open('anne', 'n2', label, 'shop')]
   expect(far.row).toMatchObject({ node: 'n2', user: 'anne', vhost: 'shop', protocol: 'AMQP 0-9-1', state: 'running' })
   expect(far.row).toMatchObject({ channels: 1, ssl: false, peer_host: '127.0.0.1', peer_port: expect.any(Number) })
+  expect(far.row).toMatchObject({ host: '127.0.0.1', port: mesh.node('n2').amqpPort })
+  expect(far.row.recv_oct).toBeGreaterThan(label.length)
+  expect(far.row.send_oct).toBeGreaterThan(0)
   expect(far.row.client_properties).toMatchObject({ connection_name: label, product: 'amqplib' })
   expect(Number.isInteger(far.row.connected_at) && far.row.connected_at >= startMs).toBe(true)
   const names = async (path: string) => namesOf(await api('monitor', path))
@@ -80,7 +83,7 @@ it('closes a connection of another node for a user with manage, and audits it', 
   for (const user of ['monitor', 'ann']) expect((await api(user, pathOf(row), 'DELETE')).status).toBe(401)
   expect((await api('operator', pathOf(row), 'PUT')).headers.allow).toBe('GET, HEAD, DELETE')
   expect((await api('operator', pathOf(row), 'DELETE')).status).toBe(204)
-  expect(String(await closed)).toMatch(/320.*an operator has closed the connection/)
+  expect(String(await closed)).toMatch(/320.*CONNECTION_FORCED - an operator has closed the connection/)
   const line = (by: string, result: string) => ({ by, from: '127.0.0.1', action: 'closeConnection', result })
   expect(audit.slice(-3)).toMatchObject([
     line('monitor', 'Forbidden'),
@@ -109,6 +112,26 @@ it('paginates exchanges, users and virtual hosts', async () => {
 it("keeps meshmq's realm outside /api/", async () => {
   const { headers } = await fetch(`${mesh.url('n1').replace('ws', 'http')}/status`)
   expect(headers.get('www-authenticate')).toContain('realm="meshmq"')
+})
+
+it("finds a node by the name that Nagios's checks give it", async () => {
+  expect((await api('monitor', 'nodes/rabbit@n2')).body).toMatchObject({ name: 'n2', partitions: [], mem_alarm: false })
+  expect((await api('monitor', 'healthchecks/node/rabbit%40n2')).status).toBe(200)
+  expect((await api('monitor', 'nodes/rabbit@n9')).status).toBe(404)
+})
+
+it('lists exchange types that can be declared', async () => {
+  const types: { name: string }[] = (await api('monitor', 'overview')).body.exchange_types
+  expect(types).toContainEqual({ name: 'topic', enabled: true })
+  for (const { name: type } of types) {
+    const body = { type, arguments: { 'x-delayed-type': 'direct' } }
+    const answer = await callApi(mesh.url('n1'), `exchanges/shop/${type}`, {
+      method: 'PUT',
+      body,
+      auth: `any:${TOKEN}`,
+    })
+    expect(answer.status, type).toBe(201)
+  }
 })
 
 it('gives each node the fields that rabbitmqadmin 2 requires, even one that is down', async () => {

@@ -62,6 +62,13 @@ export interface SocketDetails {
     readonly hasTls: boolean
     /** The client properties `connection_name`, `product`, `version` and `platform`, up to 255 characters of each. */
     readonly properties: Readonly<Record<string, string>>
+    /** The node's end of the socket, and the bytes that have passed through it. */
+    readonly socket?: {
+      readonly host: string
+      readonly port: number
+      readonly bytesRead: number
+      readonly bytesWritten: number
+    }
   }
 }
 
