@@ -72,7 +72,7 @@ it.for([
   ['is unknown', 'NONE\r\n', 'unknown command'],
   ['lacks an argument', 'GET\r\n', 'wrong number of arguments'],
   ['is not allowed there', 'SELECT 1\r\n', 'not allowed inside a transaction'],
-  ['has too many bytes', `ECHO ${'x'.repeat(60_000)}\r\n`.repeat(300), 'a transaction may have 500000 commands'],
+  ['has too many bytes', `ECHO ${'x'.repeat(60_000)}\r\n`.repeat(300), 'a transaction may have 16842752 bytes'],
 ])('A queued command that %s discards its transaction, and not the next one', async ([, commands, problem]) => {
   const [key, { exchange }] = [newKey(), await socketAt(mesh())]
   const replies = await exchange(`MULTI\r\nINCR ${key}\r\n${commands}INCR ${key}\r\nEXEC\r\n`)

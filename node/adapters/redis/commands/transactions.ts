@@ -62,10 +62,9 @@ function problemOf(connection: Connection, queued: QueuedCommands, request: Requ
   }
   const { commandsMax, argumentsMax } = transactionLimitsOf(connection)
   const { commandCount, bytes, argumentCount } = queued
-  if (commandCount <= commandsMax && argumentCount <= argumentsMax && bytes <= limits.messageBytesMax) return undefined
-  return refusal(
-    `a transaction may have ${commandsMax} commands, ${argumentsMax} arguments and ${limits.messageBytesMax} bytes`,
-  )
+  if (commandCount > commandsMax) return refusal(`a transaction may have ${commandsMax} commands`)
+  if (argumentCount > argumentsMax) return refusal(`a transaction may have ${argumentsMax} arguments`)
+  return bytes > limits.messageBytesMax ? refusal(`a transaction may have ${limits.messageBytesMax} bytes`) : undefined
 }
 
 const FEW = { commandsMax: limits.batchMessagesMax, argumentsMax: 2 ** 20, watchedMax: 4_096 }
