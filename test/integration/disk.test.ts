@@ -436,7 +436,9 @@ describe('damage of the log', () => {
     await mesh.crash(other)
     expect(mesh.damage(damaged, 'message-9')).toBeGreaterThan(0)
     await mesh.startNode(damaged)
-    await eventually(() => mesh.logged.some((each) => each.startsWith(`${damaged} warn`) && each.includes('forgotten')))
+    await eventually(() =>
+      mesh.logged.some((each) => each.startsWith(`${damaged} warn`) && each.includes('lost votes')),
+    )
     await eventually(async () => (await statusOf(mesh.url(leader))).members.find(({ id }) => id === damaged)?.connected)
     // The damaged node does not make a majority with the leader. It may have forgotten entries that were committed
     // because it had confirmed them.
