@@ -81,7 +81,16 @@ it('--replace spares the queues of other protocols', async () => {
   await queue.declare()
   await queue.send('important')
   await from.set('ours', 1)
-  expect((await migrate(from, to, '--replace')).stdout).toContain('"invoices": it is missing at the source')
+  const warnings = async (...flags: string[]) => (await migrate(from, to, '--dry-run', ...flags)).stdout
+  expect(await warnings()).toContain('--replace keeps 1 queues and streams of other protocols')
+  expect(await warnings('--replace', '--match', '*s')).toMatch(
+    /deletes 1 queues .* other protocols, such as "invoices"/,
+  )
+  expect(await warnings('--replace', '--match', 'o*')).not.toContain('other protocols')
+  const { stdout, stderr } = await migrate(from, to, '--replace')
+  expect(stdout).toContain('"invoices": it is missing at the source')
+  expect(stderr).toMatch(/1 keys differ: .* other protocols/)
+  expect(stderr).not.toContain('--replace')
   await from.rpush('invoices', 'a', 'b')
   for (const flags of [['--dry-run'], []])
     expect((await migrate(from, to, '--replace', ...flags)).stderr).toContain('"invoices" would replace a queue')

@@ -7,7 +7,7 @@ import { databaseOf, keyOf } from '../../keyspace/base/names.ts'
 import { approximateSize } from '../io/size.ts'
 import { retrying } from './connection.ts'
 import { oppositeMarker } from './marker.ts'
-import { commandRefusal } from './probes.ts'
+import { commandRefusal, stringLimit } from './probes.ts'
 import { type Migration, numbersOf, type Server, shownKey } from './server.ts'
 import { REDIS_LIMITS, type Survey } from './survey.ts'
 import { hiddenKeys, hiddenWarning } from './visibility.ts'
@@ -100,10 +100,14 @@ export async function check(
     if (mode === 'replace') warnings.push(`--replace deletes the destination's ${keys}`)
     else problems.push(`the destination already has ${keys}: select others, or give --replace to delete them`)
   }
-  if (present.spared.length > 0)
+  if (present.shared.length > 0) {
+    const objects = `${present.shared.length} queues and streams of other protocols, such as ${present.shared[0]}`
     warnings.push(
-      `--replace keeps ${present.spared.length} queues and streams of other protocols, such as ${present.spared[0]}, and the verification reports them as differences`,
+      migration.match === undefined
+        ? `--replace keeps ${objects}, and the verification reports them as differences`
+        : `with --match, --replace deletes ${objects}`,
     )
+  }
   if (counts.uncopyable > 0)
     problems.push(
       `${counts.uncopyable} keys cannot be copied: ${selected.problems.join('; ')}. Leave them out with --match`,
@@ -121,8 +125,14 @@ export async function check(
       pendingEntries: counts.redisPendingEntries > 0,
       replacing: mode === 'replace',
     }
-    const refusal = (await retrying(() => commandRefusal(destination, selected.types, needs)))?.message
-    const first = refusal ?? selected.refusal ?? present.refusal
+    const { refusal, unchecked } = await retrying(() => commandRefusal(destination, selected.types, needs, isDryRun))
+    if (unchecked !== undefined)
+      warnings.push(
+        `the destination refuses MULTI, so a dry run cannot check the permission for ${unchecked}: the copy does so first`,
+      )
+    const { problem, warning } = await retrying(() => stringLimit(destination, selected.longestString))
+    if (warning !== undefined) warnings.push(warning)
+    const first = refusal?.message ?? problem ?? selected.refusal ?? present.refusal
     if (first !== undefined) problems.push(first)
   }
   const missingCommands = destination.isMeshmq ? await missingCommandsOf(migration) : []

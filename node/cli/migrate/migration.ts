@@ -66,20 +66,23 @@ async function runPhases(migration: Migration, options: MigrationOptions, report
   const run = { migration, options, report, marker: earlier ?? newMarker(migration), isResumed: earlier !== undefined }
   await report.begin(migration)
   if (options.verify) return verifyPhase(run)
-  await checkPhase(run)
+  const kept = await checkPhase(run)
   if (options.dryRun) return report.dryRunPassed(run.isResumed)
   await copyPhase(run)
-  await verifyPhase(run)
+  await verifyPhase(run, kept)
 }
 
-async function checkPhase({ migration, options, report, isResumed }: Run): Promise<void> {
+/** Resolves with the number of the destination's selected keys that `--replace` would keep. */
+async function checkPhase({ migration, options, report, isResumed }: Run): Promise<number> {
   const surveyOf = (side: keyof Pair) =>
     withProgress('checking', undefined, (onProgress) => survey(migration, side, options.replace === true, onProgress))
   const mode = options.replace ? 'replace' : isResumed ? 'resume' : 'new'
-  const result = await check(migration, await surveyOf('from'), await surveyOf('to'), mode, options.dryRun === true)
+  const [selected, present] = [await surveyOf('from'), await surveyOf('to')]
+  const result = await check(migration, selected, present, mode, options.dryRun === true)
   await report.checked(result)
   if (result.problems.length > 0)
     throw new MeshError('Precondition', `nothing was copied: ${result.problems.join('; ')}`)
+  return migration.match === undefined ? present.shared.length : 0
 }
 
 async function copyPhase({ migration, options, report, marker, isResumed }: Run): Promise<void> {
@@ -92,7 +95,7 @@ async function copyPhase({ migration, options, report, marker, isResumed }: Run)
   for (const server of [migration.source, migration.destination]) await retrying(() => server.refresh())
 }
 
-async function verifyPhase({ migration, options, report, marker, isResumed }: Run): Promise<void> {
+async function verifyPhase({ migration, options, report, marker, isResumed }: Run, kept = 0): Promise<void> {
   const { source, destination } = migration
   const current = { ...migration, pairs: pairsOf(source, destination) }
   const advice = options.verify ? '' : ': stop the programs that use the keys, and run the command again with --replace'
@@ -113,7 +116,12 @@ async function verifyPhase({ migration, options, report, marker, isResumed }: Ru
     report.addSourceWrites(writes)
     const text = writesText(writes)
     const cause = text === '' ? '' : `, and the source has served writes meanwhile (${text})`
-    throw new MeshError('Conflict', `${verification.differences} keys differ${cause}${advice}`)
+    const keptAdvice =
+      ': the destination has as many queues and streams of other protocols, which the copy keeps. To leave them out of the comparison, use --verify with --match'
+    throw new MeshError(
+      'Conflict',
+      `${verification.differences} keys differ${cause}${verification.differences === kept ? keptAdvice : advice}`,
+    )
   }
   if (verification.keys === 0)
     throw new MeshError('Precondition', 'neither side has selected keys: check the URLs, their databases and --match')

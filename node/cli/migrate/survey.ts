@@ -40,8 +40,9 @@ export interface Survey {
   readonly problems: string[]
   /** The first refusal that the copy of a key, or its deletion, would get. */
   refusal?: string | undefined
-  /** The keys that other protocols use, and that `--replace` therefore keeps. They count for nothing else. */
-  readonly spared: string[]
+  /** The destination's keys that other protocols use. If `--replace` keeps them, they count for nothing else. */
+  readonly shared: string[]
+  longestString: number
 }
 
 const EXAMPLES_MAX = 3
@@ -72,12 +73,21 @@ export async function survey(
   onProgress: (keys: number) => void,
 ): Promise<Survey> {
   const counts = { ...NO_COUNTS }
-  const result: Survey = { counts, types: {}, frameworks: new Set(), examples: [], problems: [], spared: [] }
+  const result: Survey = {
+    counts,
+    types: {},
+    frameworks: new Set(),
+    examples: [],
+    problems: [],
+    shared: [],
+    longestString: 0,
+  }
   const residentPrefixes = destination.residentPrefixes.map(bytesOfText)
   for (const pair of pairs) {
     const database = pair[side]
-    const isFlushed = side === 'to' && isReplacing && match === undefined && destination.isMeshmq
-    const spared = isFlushed ? await sparedKeys(pair, result) : new Set()
+    const shared = side === 'to' && destination.isMeshmq ? await sharedKeys(pair, match, result) : new Set<Bytes>()
+    const spared = isReplacing && match === undefined ? shared : new Set<Bytes>()
+    if (spared.size > 0) result.refusal ??= await collisionOf(pair, spared)
     for await (const page of database.scan(match)) {
       const [keys, measures] = [page.keys.filter((key) => !spared.has(key)), [] as Measure[]]
       await retrying(() =>
@@ -89,9 +99,10 @@ export async function survey(
           result.refusal ??= refusal
         }),
       )
-      for (const [i, { type, framework, problem, counts: own }] of measures.entries()) {
+      for (const [i, { type, framework, problem, longestString, counts: own }] of measures.entries()) {
         if (type === 'none') continue
         for (const name of COUNTERS) counts[name] += own[name]
+        result.longestString = Math.max(result.longestString, longestString)
         result.types[type] = (result.types[type] ?? 0) + 1
         if (framework !== undefined) result.frameworks.add(framework)
         if (++counts.keys <= EXAMPLES_MAX) result.examples.push(shownKey(database, keys[i]!))
@@ -104,16 +115,20 @@ export async function survey(
   return result
 }
 
-/** Returns the destination's keys that FLUSHDB keeps, and adds them to the survey. */
-async function sparedKeys({ from, to }: Pair, result: Survey): Promise<Set<Bytes>> {
-  const spared = new Set<Bytes>()
-  for await (const { keys } of to.scan(undefined, '0', 'shared')) for (const key of keys) spared.add(key)
-  for await (const { keys } of spared.size > 0 ? from.scan(undefined) : []) {
+/** Returns the destination's selected keys that FLUSHDB would keep, and adds them to the survey. */
+async function sharedKeys({ to }: Pair, match: string | undefined, result: Survey): Promise<Set<Bytes>> {
+  const shared = new Set<Bytes>()
+  for await (const { keys } of to.scan(match, '0', 'shared')) for (const key of keys) shared.add(key)
+  for (const key of shared) result.shared.push(shownKey(to, key))
+  return shared
+}
+
+async function collisionOf({ from, to }: Pair, spared: ReadonlySet<Bytes>): Promise<string | undefined> {
+  for await (const { keys } of from.scan(undefined)) {
     const taken = keys.find((key) => spared.has(key))
-    if (taken !== undefined) result.refusal ??= collisionProblem(to, taken)
+    if (taken !== undefined) return collisionProblem(to, taken)
   }
-  for (const key of spared) result.spared.push(shownKey(to, key))
-  return spared
+  return undefined
 }
 
 export function collisionProblem(to: Database, key: Bytes): string {
@@ -144,6 +159,7 @@ interface Measure {
   readonly type: string
   readonly framework: string | undefined
   readonly problem: string | undefined
+  readonly longestString: number
   readonly counts: Counts
 }
 
@@ -158,6 +174,7 @@ async function measure(
   const { framework, form } = await classify(database, key)
   const counts = { ...NO_COUNTS, bytes: name.length }
   let [rows, strings, largest, widest, hasLongLabel, needsGroup] = [0, 0, 0, 0, false, key.hasGroups]
+  let longestString = name.length
   await readPages(database, key, (parts) => {
     for (const part of parts) {
       if (part.kind === 'group') {
@@ -179,6 +196,7 @@ async function measure(
           type === 'zset' ? row[0]!.length + 8 : bytesOf(row) + (type === 'stream' ? 16 - row[0]!.length : 0)
         counts.bytes += bytes
         largest = Math.max(largest, bytes)
+        for (const string of row) longestString = Math.max(longestString, string.length)
         widest = Math.max(widest, row.length - 1)
         strings += row.length - 1
         rows++
@@ -207,7 +225,7 @@ async function measure(
   else if (widest > ENTRY_STRINGS_MAX) problem = `has an entry with more than ${ENTRY_STRINGS_MAX >> 1} fields`
   else if (counts.queuedMessages > limits.queueMessagesMax)
     problem = `has more than ${limits.queueMessagesMax} elements`
-  return { type, isObject, framework, problem, counts }
+  return { type, isObject, framework, problem, longestString, counts }
 }
 
 /** Only a resident key can have a `long` name in meshmq. */

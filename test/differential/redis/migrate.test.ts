@@ -210,6 +210,37 @@ it.for(RELEASES)('--replace deletes nothing at %s if a later command would be re
   await expectRefusal(old, /maxmemory of 4/, mesh, old)
 })
 
+it.for(RELEASES)('--replace deletes nothing at %s if a user without MULTI lacks RPUSH or SADD', async (release) => {
+  const [mesh, old] = [await meshmq(), await realRedis([], release)]
+  await send(mesh, 'RPUSH list a', 'SADD set a')
+  await old.set('old', 1)
+  const url = urlOf(old).replace('//', '//copier:secret@')
+  for (const command of ['RPUSH', 'SADD']) {
+    await send(old, `ACL SETUSER copier reset on >secret ~* +@read +@write +info +select -${command}`)
+    const changes = await changesOf(old)
+    expect((await migrate(mesh, url, '--replace', '--dry-run')).stdout).toContain('permission for RPUSH and SADD')
+    expect(await changesOf(old)).toBe(changes)
+    expect((await migrate(mesh, url, '--replace')).stderr).toMatch(new RegExp(`refused ${command} .*NOPERM`))
+    expect(await old.keys('*')).toEqual(['old'])
+  }
+  await send(old, 'ACL SETUSER copier +sadd')
+  expect(await migrate(mesh, url, '--replace')).toMatchObject({ code: 0 })
+  expect((await old.keys('*')).sort()).toEqual(['list', 'set'])
+})
+
+it.for(RELEASES)('--replace deletes nothing at %s if a value is too long for a request', async (release) => {
+  const [mesh, old] = [await meshmq(), await realRedis([], release)]
+  await mesh.rpush('big', 'x'.repeat(3e6))
+  await send(old, 'SET old 1', 'ACL SETUSER copier on >secret ~* +@read +@write +info +select')
+  for (const setting of ['proto-max-bulk-len', 'client-query-buffer-limit']) {
+    await send(old, `CONFIG SET ${setting} 1mb`)
+    await expectRefusal(old, new RegExp(`3000000 bytes, but the destination's ${setting} is 1048576`), mesh, old)
+    await send(old, `CONFIG SET ${setting} 4mb`)
+  }
+  const { code, stdout } = await migrate(mesh, urlOf(old).replace('//', '//copier:secret@'), '--replace')
+  expect([code, stdout]).toEqual([0, expect.stringContaining('does not answer CONFIG GET')])
+})
+
 it('--replace deletes nothing if a stream exceeds a fixed limit of meshmq', async () => {
   const [old, mesh] = [await realRedis(), await meshmq()]
   await mesh.set('old', 1)
