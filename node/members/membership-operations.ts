@@ -110,7 +110,7 @@ export class MembershipOperations {
   }
 
   async #add(id: string, promote: boolean, deadlineMs: number): Promise<void> {
-    const { applied, configured, own, peer } = this.#options
+    const { configured, own } = this.#options
     // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
     if (!configured.includes(id)) {
@@ -119,6 +119,17 @@ export class MembershipOperations {
         `the leader ${own} has no address for '${id}': add it to the --cluster of every node`,
       )
     }
+    const directory = this.#requireJoinable(id)
+    const change = { type: 'addLearner', member: { id, incarnation: directory.incarnation } } as const
+    // An earlier call that timed out may have added the learner already, so that only the promotion is left.
+    if (promote && isDone(change, this.#options.applied())) return
+    // While the change waits for another one, the node may stop, or start again with an older release.
+    await this.#change(change, deadlineMs, () => this.#requireJoinable(id))
+  }
+
+  /** Returns the identity of the node `id`. Throws unless the node is connected and may become a member. */
+  #requireJoinable(id: string): PeerIdentity {
+    const { applied, own, peer } = this.#options
     const directory = peer(id)
     if (directory === undefined) {
       throw new MeshError(
@@ -139,10 +150,7 @@ export class MembershipOperations {
         `the directory that '${id}' runs on was replaced by another one: remove '${id}' first, or empty the directory`,
       )
     }
-    const change = { type: 'addLearner', member: { id, incarnation: directory.incarnation } } as const
-    // An earlier call that timed out may have added the learner already, so that only the promotion is left.
-    if (promote && isDone(change, this.#options.applied())) return
-    await this.#change(change, deadlineMs)
+    return directory
   }
 
   /**

@@ -105,6 +105,21 @@ describe('operations on the members', () => {
     expect(world.changes).toEqual([])
   })
 
+  it.each([
+    ['stopped', () => world.connections.delete('n4'), "no link to 'n4'"],
+    ['went back to an old release', () => Object.assign(world.machineOfN4, { known: 3 }), 'needs a newer release'],
+  ])('add no node that %s while another change was in progress', async (_, change, text) => {
+    world.machine = { version: 4, known: 4, waitsFor: [] }
+    world.refusals = ['changePending', 'changePending']
+    const seen = outcomeOf(world.operations.run({ what: 'add', id: 'n4', promote: false, timeoutMs: 10_000 }))
+    await world.clock.advance(20)
+    expect(seen).toEqual({})
+    change()
+    await world.clock.advance(20)
+    expect(seen.error).toMatchObject({ code: 'Precondition', message: expect.stringContaining(text) })
+    expect(world.changes).toEqual([])
+  })
+
   it('do not upgrade if a member went back to an old release while another change was in progress', async () => {
     world.refusals = ['changePending', 'changePending']
     const seen = outcomeOf(world.operations.run({ what: 'upgrade', timeoutMs: 10_000 }))

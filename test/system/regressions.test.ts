@@ -44,6 +44,8 @@ replay('system', runSeed, [
 replay('system:protocols', runProtocolSeed, [
   // test/raft/bootstrap.test.ts
   ['a new cluster began with the first machine version if a member crashed after its vote', 80_000_521, 80_000_704],
+  // test/members/membership-operations.test.ts
+  ['a node was added although it had stopped while the change waited for another one', 80_000_949],
   // Mistakes of the simulator
   ['the audit read at a node with hidden damage, and counted its exit as a failure', 168],
   ['a node that was held back did not stall in long scripts', 189],
