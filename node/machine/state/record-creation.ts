@@ -1,10 +1,10 @@
 /** Records that a Redis key has come to exist, by whichever protocol (key-creations.ts). */
 
-import { hashOfName } from '../stream/name-index.ts'
+import { wideHashOf } from './key-creations.ts'
 import type { Queue, State } from './state.ts'
 
 export function recordCreation(state: State, name: string): void {
-  if (state.rules.recordsKeyCreations) state.keyCreations.add(hashOfName(name), state.appliedIndex)
+  if (state.rules.recordsKeyCreations) state.keyCreations.add(wideHashOf(name), state.appliedIndex)
 }
 
 /** Call it after `count` messages have become ready. As a Redis list, a queue exists only while it has such messages. */

@@ -1,13 +1,14 @@
 /** WATCH of a missing key, which must notice that the key was created even if it is missing again. */
 import { expect, it } from 'vitest'
 import { Machine } from '../../../node/machine/index.ts'
-import { KeyCreations } from '../../../node/machine/state/key-creations.ts'
-import { hashOfName } from '../../../node/machine/stream/name-index.ts'
+import { KeyCreations, wideHashOf } from '../../../node/machine/state/key-creations.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { type Operation, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { drawCommand } from '../../keyspace/draw.ts'
+import { expectEqual } from '../../support/equal.ts'
 import { runs } from '../../support/property.ts'
 import { Chooser } from '../random/draws.ts'
+import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { World } from '../support/world.ts'
 import { call, multi, script } from './resident/commands.ts'
 import { residentScene } from './resident/scene.ts'
@@ -119,15 +120,52 @@ it('A command that leaves a key missing is no conflict, so a client that polls c
   expect([...conflicts].filter((command) => !/^(SET|MSETEX|HSETEX) .*XAT /i.test(command))).toEqual([])
 })
 
-it('The table stays bounded, misses no creation, and has few false conflicts', () => {
-  const table = new KeyCreations()
-  const names = Array.from({ length: 300_000 }, (_, i) => `job:${i}`)
-  for (const [i, name] of names.entries()) table.add(hashOfName(name), i + 1)
-  expect([...table.rows()].length).toBeLessThanOrEqual(131_072)
-  expect(names.filter((name, i) => !table.mayHaveCreated(name, i))).toEqual([])
-  const falseShare = (creations: number) =>
-    names.filter((name) => table.mayHaveCreated(`lock:${name}`, names.length - creations)).length / names.length
-  expect(falseShare(1_000)).toBeLessThan(0.000_01)
-  expect(falseShare(10_000)).toBeLessThan(0.001)
-  expect(falseShare(100_000)).toBeLessThan(0.4)
+it('100,000 watched keys have no conflict while 65,536 others are created, in a full table and after a checkpoint', () => {
+  const scene = residentScene(new World(new Machine()))
+  const create = (prefix: string, count: number) => {
+    for (let i = 0; i < count; i += 4_096) {
+      const keys = Array.from({ length: Math.min(4_096, count - i) }, (_, j) => `${prefix}:${i + j}`)
+      scene.run(['MSET', ...keys.flatMap((key) => [key, '1'])])
+    }
+  }
+  create('before', 65_535)
+  const missingAt = scene.machine.appliedIndex
+  const conflictsOf = (machine: Machine, prefix: string, count: number) =>
+    machine.inspect(
+      ({ keyCreations }) =>
+        Array.from({ length: count }).filter((_, i) => keyCreations.mayHaveCreated(`${prefix}:${i}`, missingAt)).length,
+    )
+  create('job', 65_536)
+  expect([conflictsOf(scene.machine, 'lock', 100_000), conflictsOf(scene.machine, 'job', 65_536)]).toEqual([0, 65_536])
+  // This drops the generation that has the first job.
+  create('last', 1)
+  const restored = restoredFrom(bytesOf(scene.machine.checkpoint()))
+  expect([scene.machine, restored].map((machine) => conflictsOf(machine, 'job', 65_536))).toEqual([65_536, 65_536])
+})
+
+it('The table is bounded, misses no creation, is exact for a generation of names, and is restored from its rows', () => {
+  const [random, size, table] = [new Chooser(1), 5, new KeyCreations(5)]
+  const names = Array.from({ length: 14 }, (_, i) => `job:${i}`)
+  const createdAt = new Map<string, number>()
+  let restored = new KeyCreations(size)
+  for (let step = 0, index = 1; step < runs(2_000); step++) {
+    if (random.chance(0.7)) index++
+    const created = random.pick(names)
+    createdAt.set(created, index)
+    for (const each of [table, restored]) each.add(wideHashOf(created), index)
+    const rows = [...table.rows()]
+    expectEqual([[...restored.rows()], rows.length <= 2 * size], [rows, true])
+    if (random.chance(0.1)) {
+      restored = new KeyCreations(size)
+      for (const row of rows) restored.add(row.hash, row.index)
+    }
+    for (let missingAt = Math.max(0, index - 20); missingAt <= index; missingAt++) {
+      const since = names.filter((name) => (createdAt.get(name) ?? 0) > missingAt)
+      const checked = since.length < size ? names : since
+      expectEqual(
+        checked.filter((name) => restored.mayHaveCreated(name, missingAt)),
+        since,
+      )
+    }
+  }
 })
