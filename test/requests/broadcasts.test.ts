@@ -68,6 +68,28 @@ it('A burst of large messages arrives in order over a link with a bounded buffer
   expect(got).toEqual(sent)
 })
 
+it('A list of channels is complete up to 16 MiB, and a longer one is an error at each node', async () => {
+  const nodes: Broadcasts[] = [0, 1].map((own) => {
+    const sendBroadcasts = (_to: string, bytes: Uint8Array) => {
+      expect(bytes.length).toBeLessThan(limits.frameBytesMax)
+      queueMicrotask(() => nodes[1 - own]!.onBroadcasts(`n${own}`, bytes))
+      return true
+    }
+    return new Broadcasts({
+      clock: systemClock,
+      boot: { bootId: 1 },
+      mesh: { peerIds: [`n${1 - own}`], sendBroadcasts },
+    })
+  })
+  const listen = (i: number) =>
+    nodes[1]!.listen({ kind: 'channel', name: `${i}`.padEnd(248, 'x'), user: '', deliver: () => true, missed() {} })
+  for (let i = 0; i < 65_536; i++) listen(i)
+  expect((await nodes[0]!.counts('channel', null)).size).toBe(65_536)
+  for (let i = 65_536; i < 70_000; i++) listen(i)
+  for (const node of nodes) await expect(node.counts('channel', null)).rejects.toThrow('more than 16777216 bytes')
+  for (const node of nodes) node.stop()
+})
+
 it.each([
   ['channel', limits.broadcastListenersMax],
   ['pattern', limits.broadcastPatternsMax],

@@ -7,8 +7,10 @@
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
 import type { Clock } from '../../../raft/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
+import { MeshError } from '../../../wire/errors.ts'
 import { rowBytes, splitIntoFrames } from '../../../wire/frames/split.ts'
 import { decode, encode } from '../../../wire/values/msgpack.ts'
+import { inSlices } from '../../base/time-slice.ts'
 import type { Mesh } from '../../peers/mesh.ts'
 import { type BroadcastListener, type ListenerKind, Listeners } from './listeners.ts'
 
@@ -30,8 +32,12 @@ const WINDOW_BYTES = 8 * 1024 * 1024
  * limit is needed because a sender that does not await its broadcasts gets no backpressure.
  */
 const WAITING_BYTES_MAX = 128 * 1024 * 1024
-/** The most channels or patterns that a node lists when it is asked for its numbers of listeners. */
-const NAMES_MAX = 10_000
+/**
+ * The size limit of one node's list of names, which must fit into a message to a peer. A node ends its list with the
+ * first name beyond the limit, by which the asking node knows that the list is incomplete.
+ */
+const LIST_BYTES_MAX = 16 * 1024 * 1024
+const listedBytesOf = (name: string): number => Buffer.byteLength(name) + 8
 
 type Broadcast = readonly [channel: string, isShard: boolean, message: Uint8Array]
 type Counts = readonly (readonly [name: string, count: number])[]
@@ -114,12 +120,18 @@ export class Broadcasts {
 
   /**
    * Returns the number of listeners in the cluster for each of these names, or for all names if `names` is null. Names
-   * without listeners are left out.
+   * without listeners are left out. Throws MeshError `LimitExceeded` if a node has too many names to list.
    */
   async counts(kind: ListenerKind, names: readonly string[] | null): Promise<Map<string, number>> {
     const sums = new Map<string, number>()
     for (const counts of await this.#ask({ kind, names })) {
-      for (const [name, count] of counts as Counts) sums.set(name, (sums.get(name) ?? 0) + count)
+      let bytes = 0
+      await inSlices(this.#options.clock, counts as Counts, ([name, count]) => {
+        bytes += listedBytesOf(name)
+        sums.set(name, (sums.get(name) ?? 0) + count)
+      })
+      if (bytes <= LIST_BYTES_MAX) continue
+      throw new MeshError('LimitExceeded', `a node cannot list more than ${LIST_BYTES_MAX} bytes of channel names`)
     }
     return sums
   }
@@ -202,7 +214,8 @@ export class Broadcasts {
         this.#probeLater()
         resolve(replies)
       }
-      const transferMs = Math.min(TRANSFER_MS_MAX, Math.floor(this.#unacknowledgedBytes / BYTES_PER_MS))
+      const listBytes = 'kind' in question && question.names === null ? LIST_BYTES_MAX : 0
+      const transferMs = Math.min(TRANSFER_MS_MAX, Math.floor((this.#unacknowledgedBytes + listBytes) / BYTES_PER_MS))
       const cancel = clock.setTimer(REPLY_MS + transferMs, end)
       this.#calls.set(number, { awaited, replies, end })
     })
@@ -219,7 +232,7 @@ export class Broadcasts {
   }
 
   #answer(question: Question, from?: string): unknown {
-    if ('kind' in question) return this.#listeners.counts(question.kind, question.names, NAMES_MAX)
+    if ('kind' in question) return listOf(this.#listeners.counts(question.kind, question.names))
     const { boot, first, ageMs, messages } = question
     if (from !== undefined) {
       const known = this.#received.get(from)
@@ -232,4 +245,15 @@ export class Broadcasts {
     }
     return messages.map((broadcast) => this.#listeners.deliver(...broadcast))
   }
+}
+
+function listOf(counts: Iterable<Counts[number]>): Counts {
+  const list: Counts[number][] = []
+  let bytes = 0
+  for (const row of counts) {
+    list.push(row)
+    bytes += listedBytesOf(row[0])
+    if (bytes > LIST_BYTES_MAX) break
+  }
+  return list
 }

@@ -126,14 +126,10 @@ export class Listeners {
     }
   }
 
-  /**
-   * Returns the number of listeners for each of `names` that has any. If `names` is null, all names are listed. The
-   * result has at most `most` names.
-   */
-  counts(kind: ListenerKind, names: readonly string[] | null, most: number): [name: string, count: number][] {
+  /** Yields the number of listeners for each of `names` that has any. If `names` is null, all names are listed. */
+  *counts(kind: ListenerKind, names: readonly string[] | null): Generator<[name: string, count: number]> {
     const named = this.#byName[kind]
-    const known = (names ?? [...named.keys()]).filter((name) => named.has(name))
-    return known.slice(0, most).map((name) => [name, named.get(name)!.size])
+    for (const name of names ?? named.keys()) if (named.has(name)) yield [name, named.get(name)!.size]
   }
 }
 

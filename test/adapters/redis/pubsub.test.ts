@@ -140,3 +140,11 @@ it.each([
 ])('The pattern %s and %s: %s', (pattern, text, isMatch) => {
   expect(matchesGlob(Buffer.from(pattern), Buffer.from(text))).toBe(isMatch)
 })
+
+it('PUBSUB CHANNELS lists all of 15,000 channels, at their own node and at another', async () => {
+  const prefix = newKey()
+  const channels = Array.from({ length: 15_000 }, (_, i) => `${prefix}:${i}`)
+  await redisAt(mesh(), 'n2').subscribe(...channels)
+  for (const node of ['n1', 'n2'])
+    expect(await redisAt(mesh(), node).pubsub('CHANNELS', `${prefix}:*`)).toEqual(channels)
+})

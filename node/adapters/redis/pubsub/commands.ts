@@ -2,6 +2,8 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { missingPermission } from '../../../../wire/model/permissions.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { inSlices } from '../../../base/time-slice.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { noLogin, quoted, Refusal, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
 import { matchesGlob } from '../../../keyspace/base/glob.ts'
@@ -121,15 +123,20 @@ async function countsOf(connection: Connection, kind: ListenerKind, names: reado
   const { host } = connection.services
   const { session } = await connection.client()
   const counts = await host.broadcasts.counts(kind, names)
-  return new Map([...counts].filter(([name]) => host.may(session, 'subscribe', name)))
+  await inSlices(systemClock, counts.keys(), (name) => host.may(session, 'subscribe', name) || counts.delete(name))
+  return counts
 }
 
 function channels(kind: ListenerKind) {
   return async (connection: Connection, args: Args): Promise<Reply> => {
     if (args.length > 3) throw wrongArity(`pubsub|${word(args[1])}`)
     if (args.length === 3) checkPattern(args[2]!)
-    const all = Array.from((await countsOf(connection, kind, null)).keys(), bytesOfName)
-    return all.filter((channel) => args.length === 2 || matchesGlob(args[2]!, channel))
+    const found: Buffer[] = []
+    await inSlices(systemClock, (await countsOf(connection, kind, null)).keys(), (name) => {
+      const channel = bytesOfName(name)
+      if (args.length === 2 || matchesGlob(args[2]!, channel)) found.push(channel)
+    })
+    return found
   }
 }
 
