@@ -48,7 +48,7 @@ export function describeClient(connection: Connection): string {
     obl: 0,
     oll: 0,
     omem: socket.writableLength,
-    'tot-mem': socket.readableLength + heldBytesOf(connection) + socket.writableLength,
+    'tot-mem': socket.readableLength + (queued?.bytes ?? 0) + heldBytesOf(connection) + socket.writableLength,
     cmd: details.command?.toLowerCase() ?? 'NULL',
     user: (userOf(connection) || 'default').replace(/[^!-~]/g, '?'),
     resp: connection.version,

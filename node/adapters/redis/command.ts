@@ -82,8 +82,9 @@ export interface QueuedCommands {
   /** Counted by `partCountOf`. */
   commandCount: number
   argumentCount: number
-  /** The estimated heap of the commands, including what EXEC needs to run them. */
+  /** The estimated heap of the commands while they are queued, and at the peak of their EXEC. */
   heapBytes: number
+  peakBytes: number
   /** True if a command was rejected while it was being queued after MULTI, so that EXEC fails. */
   isAborted: boolean
 }

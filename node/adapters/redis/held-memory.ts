@@ -3,38 +3,39 @@
  * client can add these faster than the memory alarm reacts, so they also share a budget at each node.
  */
 
-import { limits } from '../../../wire/limits.ts'
 import { memoryError } from '../../keyspace/base/errors.ts'
 import { ErrorReply } from '../../keyspace/base/replies.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { MemoryBudget } from '../shared/memory-budget.ts'
 import type { Connection } from './command.ts'
 
-const HEAP_SHARE = 1 / 4
-/** The budget is at most this multiple of `gatewayPendingBytesMax`. */
+/** A third of a heap of 2 GiB holds any transaction of 65,535 commands and 2^20 arguments, which earlier releases allow. */
+const HEAP_SHARE = 1 / 3
+/** If the size of the heap is unknown, the budget is this multiple of `gatewayPendingBytesMax`. */
 const PENDING_FACTOR = 16
-/** How many a connection may have although the budget is full, so that one greedy client does not stop the others. */
-const ASSURED = { 'queued commands': limits.batchMessagesMax, 'watched keys': 4_096, subscriptions: 10_000 }
+/** What a connection may hold although the budget is full, so that one greedy client does not stop the others. */
+const ASSURED_BYTES = 64 * 1024
 
 export function heldBudgetOf({ gatewayPendingBytesMax, heapBudgetBytes }: AdapterHost['config']): MemoryBudget {
-  const heapBytes = heapBudgetBytes || Number.POSITIVE_INFINITY
-  return new MemoryBudget(Math.min(PENDING_FACTOR * gatewayPendingBytesMax, Math.floor(HEAP_SHARE * heapBytes)))
+  return new MemoryBudget(Math.floor(HEAP_SHARE * heapBudgetBytes) || PENDING_FACTOR * gatewayPendingBytesMax)
 }
 
 export function heldBytesOf({ queued, watched, subscriptions }: Connection): number {
   return (queued?.heapBytes ?? 0) + watched.heapBytes + subscriptions.heapBytes
 }
 
-/** Returns an error if a connection may not have `count` of these things, of which the new ones take `addedBytes`. */
+/** Returns an error if a connection may not have `count` of these things, for which it needs `addedBytes` more. */
 export function holdingError(
-  { services: { host, heldBudget } }: Connection,
-  things: keyof typeof ASSURED,
+  connection: Connection,
+  things: 'queued commands' | 'watched keys' | 'subscriptions',
   count: number,
   addedBytes: number,
 ): ErrorReply | undefined {
-  if (count <= ASSURED[things] || heldBudget.fits(addedBytes)) return memoryError(host.memoryLevel(), count, things)
+  const { host, heldBudget } = connection.services
+  const bytes = heldBytesOf(connection) + addedBytes
+  if (bytes <= ASSURED_BYTES || (bytes <= heldBudget.bytesMax && heldBudget.fits(addedBytes)))
+    return memoryError(host.memoryLevel(), count, things)
   const held = `${heldBudget.bytesMax} bytes for queued commands, watched keys and subscriptions`
-  return new ErrorReply(
-    `OOM this node has used up its ${held}, so a connection may have only ${ASSURED[things]} ${things}`,
-  )
+  const remedy = host.config.heapBudgetBytes > 0 ? 'give the nodes a larger heap' : 'set heapBudgetBytes'
+  return new ErrorReply(`OOM this node has used up its ${held}: use fewer ${things} at a time, or ${remedy}`)
 }

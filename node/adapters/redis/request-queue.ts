@@ -19,6 +19,8 @@ const OVERHEAD_BYTES = 96
 
 /** A running request is copied into strings when it is sent to the log, and again when it is applied. */
 const COPIES = 2
+/** An EXEC counts as at least its peak divided by this, which limits concurrent ones to a quarter of the heap. */
+const PEAK_FACTOR = 8
 
 /** `argumentCount` is set if the arguments are deferred: reading `args` then parses them. */
 type QueuedRequest = Request & { readonly argumentCount?: number }
@@ -83,7 +85,9 @@ export class RequestQueue {
     if (queued !== undefined) {
       const { command } = this.first!
       const isExec = command !== undefined && 'endTransaction' in command
-      bytes = isExec ? queued.requests.reduce((sum, each) => sum + sizeOf(each), 0) : 0
+      if (!isExec) return undefined
+      const size = queued.requests.reduce((sum, each) => sum + sizeOf(each), 0)
+      bytes = Math.max(size, queued.peakBytes / PEAK_FACTOR)
     }
     return bytes > UNCOUNTED_BYTES_MAX ? this.share.acquire(COPIES * bytes) : undefined
   }

@@ -60,7 +60,7 @@ it('Watched keys, subscriptions and queued commands share a budget, of which eac
   const small = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, gatewayPendingBytesMax: 1.5 * 1024 ** 2 }, 1))
   // The budget has 24 MiB. Each of these takes more than half of it.
   const [keys, channels] = [namesOf(35_000), namesOf(15_000)]
-  const [watcher, subscriber, { exchange, socket }] = [redisAt(small), redisAt(small), await socketAt(small)]
+  const [watcher, subscriber, { exchange }] = [redisAt(small), redisAt(small), await socketAt(small)]
   const isRefused = async (call: Promise<unknown>) => (await errorOf(call)).startsWith('OOM this node has used up')
 
   expect(await watcher.watch(keys)).toBe('OK')
@@ -70,14 +70,19 @@ it('Watched keys, subscriptions and queued commands share a budget, of which eac
   expect(await isRefused(watcher.watch(keys))).toBe(true)
   await subscriber.unsubscribe()
 
-  expect(errorsOf(await exchange(transactionOf(Array(65_536).fill('PING'))))).toEqual([
-    expect.stringMatching(/^-OOM .* only 65535 queued commands/),
-    expect.stringMatching(/^-EXECABORT/),
-  ])
-  socket.write(`MULTI\r\n${'PING\r\n'.repeat(30_000)}`)
-  await eventually(async () => String(await watcher.client('LIST')).includes('multi=30000'))
-  expect(await isRefused(watcher.watch(keys))).toBe(true)
-  expect(await watcher.watch(keys.slice(0, 4_096))).toBe('OK')
-  socket.destroy()
-  await eventually(async () => !(await isRefused(watcher.watch(keys))))
+  // Neither a few large commands nor a single one get past the budget.
+  for (const commands of [Array(12_000).fill('PING'), Array(70).fill(`SADD s${' m'.repeat(1_000)}`)]) {
+    expect(errorsOf(await exchange(transactionOf(commands)))).toEqual([
+      expect.stringMatching(/^-OOM .* use fewer queued commands at a time, or set heapBudgetBytes/),
+      expect.stringMatching(/^-EXECABORT/),
+    ])
+  }
+  expect(await isRefused(watcher.watch(namesOf(70_000)))).toBe(true)
+
+  // Watched keys of 512 B each fill the budget to the byte.
+  expect(await watcher.watch(namesOf(48 * 1_024, 'w').map((name) => name.padEnd(56, 'x')))).toBe('OK')
+  const pings = async (count: number) => errorsOf(await exchange(transactionOf(Array(count).fill('PING'))))
+  expect([(await pings(25)).length, (await pings(50)).length]).toEqual([0, 2])
+  watcher.disconnect()
+  await eventually(async () => (await pings(50)).length === 0)
 })

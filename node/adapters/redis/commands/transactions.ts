@@ -16,9 +16,12 @@ import { watchedBytesOf } from '../watched-keys.ts'
 import { expireDueKeys } from './expired-keys.ts'
 
 export const QUEUED = new Status('QUEUED')
-/** The estimated heap of a queued command and of each of its arguments, at the peak of its EXEC. */
-const COMMAND_BYTES = 800
-const ARGUMENT_BYTES = 150
+/** The estimated heap of a queued command, of each argument and of each byte, at the peak of its EXEC. */
+const COMMAND_BYTES = 1_800
+const ARGUMENT_BYTES = 400
+const COPIES = 4
+/** The estimated heap of a command, and of each argument, until EXEC. The arguments' bytes are outside the heap. */
+const WAITING_BYTES = 130
 /** What a command, and each of its arguments, adds to a frame besides the arguments' bytes. */
 const PREFIX_BYTES = 2
 
@@ -34,26 +37,26 @@ export function enqueue(
   // Each part repeats the command's name.
   const repeatedBytes = (parts - 1) * (2 * PREFIX_BYTES + args[0]!.length)
   const bytes = args.reduce((sum, { length }) => sum + PREFIX_BYTES + length, PREFIX_BYTES + repeatedBytes)
-  const heapBytes = COMMAND_BYTES * parts + ARGUMENT_BYTES * args.length + 2 * bytes
+  queued.peakBytes += COMMAND_BYTES * parts + ARGUMENT_BYTES * (args.length + parts - 1) + COPIES * bytes
   queued.bytes += bytes
   queued.commandCount += parts
   queued.argumentCount += args.length + parts - 1
   const problem =
     rejection ??
     problemOf(connection, queued, request) ??
-    holdingError(connection, 'queued commands', queued.commandCount, heapBytes)
+    holdingError(connection, 'queued commands', queued.commandCount, queued.peakBytes - queued.heapBytes)
   queued.isAborted ||= problem !== undefined
   if (queued.isAborted) Object.assign(queued, emptyQueue(), { isAborted: true })
   else {
     // The arguments are copied, because each would otherwise keep its whole socket chunk in memory.
     queued.requests.push({ command, args: args.map((arg) => Buffer.from(arg)), bytes: request.bytes })
-    queued.heapBytes += heapBytes
+    queued.heapBytes += WAITING_BYTES * (1 + args.length)
   }
   return problem ?? QUEUED
 }
 
 function emptyQueue(): QueuedCommands {
-  return { requests: [], bytes: 0, commandCount: 0, argumentCount: 0, heapBytes: 0, isAborted: false }
+  return { requests: [], bytes: 0, commandCount: 0, argumentCount: 0, heapBytes: 0, peakBytes: 0, isAborted: false }
 }
 
 function problemOf(connection: Connection, queued: QueuedCommands, request: Request): ErrorReply | undefined {
