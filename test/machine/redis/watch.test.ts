@@ -128,7 +128,8 @@ it('100,000 watched keys have no conflict while 65,536 others are created, in a 
       scene.run(['MSET', ...keys.flatMap((key) => [key, '1'])])
     }
   }
-  create('before', 65_535)
+  // With the store of the keys, these leave room for one name in the first generation.
+  create('before', 65_534)
   const missingAt = scene.machine.appliedIndex
   const conflictsOf = (machine: Machine, prefix: string, count: number) =>
     machine.inspect(
