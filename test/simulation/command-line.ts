@@ -126,6 +126,7 @@ class CommandLine<R extends RunResult<object>> {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
         const witness = known[next.name]
         const result = await testMutation(next, { seeds, worker, witness })
+        if (result.found !== undefined && result.found.seed !== witness) await this.#requirePass(result.found.seed)
         results.push(result)
         console.log(describeResult(result, seeds, witness))
       }
@@ -135,6 +136,13 @@ class CommandLine<R extends RunResult<object>> {
     const found = results.filter((result) => result.found !== undefined).length
     console.log(`${found} of ${wanted.length} mutations detected`)
     return found === wanted.length ? 0 : 1
+  }
+
+  /** A seed that also fails without a mutation would be recorded as its witness, and detect nothing. */
+  async #requirePass(seed: number): Promise<void> {
+    const result = await this.#simulator.runSeed(seed)
+    if (result.failure !== undefined)
+      throw new Error(`Without a mutation, ${describeFailure(result, this.#simulator.script)}`)
   }
 }
 

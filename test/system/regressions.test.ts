@@ -61,4 +61,5 @@ replay('system:operator', runOperatorSeed, [
   ['the operator moved to a replica without claims and objects, and omitted --accept-missing', 70_000_224],
   ['readers of Redis had to pass a gap of a backup whose loss no cluster had accepted', 80_000_012],
   ['a link had to bring back an aborted record whose offset the operator had deleted', 80_000_059],
+  ['a cluster whose only object was lost had to refuse an empty bucket', 676],
 ])

@@ -132,13 +132,15 @@ export async function moveToReplica(world: World): Promise<void> {
     await goBack(world, 'production', backup)
   }
   const { admin } = world.production.client
-  if ((await world.production.offloaded()).length > 0 && world.draws('wrongBuckets', 0.4)) {
+  // A cluster whose objects are all lost expects none, and so accepts any bucket.
+  const intact = async () => (await world.production.offloaded()).filter(({ object }) => !object.isLost)
+  if ((await intact()).length > 0 && world.draws('wrongBuckets', 0.4)) {
     stores.create('real', 'empty')
     if (!((await world.attempt(() => admin.setBucket('s3://empty/prod'))) instanceof Error))
       throw new Violation('only a bucket with a claim or objects is accepted', 'an empty one is')
   }
   // The replica may be older than the folder of a restored cluster. The operator then follows the error's advice.
-  const expected = (await world.production.offloaded()).filter(({ object }) => !object.isLost)
+  const expected = await intact()
   const folder = (await world.production.bucket()).current?.folder
   const hasClaim = [...objects.keys()].some((key) => key.includes(`/${folder}/`) && !isSegmentKey(key))
   const acceptMissing = expected.length > 0 && !hasClaim && !expected.some(({ object }) => objects.has(object.key))

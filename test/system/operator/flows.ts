@@ -36,7 +36,11 @@ export async function operateFlows(world: World): Promise<void> {
       world.failures[0]!.push(
         new Violation('no parent runs before its children have completed', `${order.dedupId}, step ${step}`),
       )
-    if (isLeaf && order.isDown) return await message.nack({ delayMs: 300 })
+    if (isLeaf && order.isDown) {
+      // The attempt takes a while, so that a cancellation often finds the job running.
+      await world.pause(600)
+      return await message.nack({ delayMs: 300 })
+    }
     if (isLeaf && !order.isFixed) return await message.reject()
     order.done.add(step)
   }
