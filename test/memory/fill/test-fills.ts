@@ -12,7 +12,8 @@ const HEAP_MIB = Number(process.env.MESHMQ_HEAP_MIB ?? 256)
 const STEPS_MAX = 5_000
 const WAITING = 1_000
 /** The alarm's text, a limit's text, or Kafka's errors for a full disk and an unavailable coordinator. */
-const CLEAR_ERROR = /low on memory|already|limit|as many|more than|larger heap|no more connections|Disk error|coordinator/i
+const CLEAR_ERROR =
+  /low on memory|already|limit|as many|more than|larger heap|no more connections|Disk error|coordinator/i
 
 async function drain(node: SmallNode, name: string): Promise<number> {
   const queue = node.client.queue(name)
