@@ -149,6 +149,9 @@ describe('Keys', () => {
 
   it('are deleted when they are unused', () => {
     const { world, client, send } = worldWith({ perKey: { rate: { count: 5, perMs: 100 } } })
+    // The first message leaves a row for Redis's WATCH.
+    send(['first'])
+    client.control({ type: 'purgeQueue', queue: 'q' })
     const empty = [...world.machine.checkpoint().chunks()].reduce((sum, { length }) => sum + length, 0)
     const { consumer } = client.consume('q', 1000)
     for (let i = 0; i < 50; i++) send([`${i}`, { key: `tenant ${i}` }])
