@@ -36,6 +36,15 @@ export class CheckpointDisk {
     this.#removed = nothingRemoved
   }
 
+  /** Returns a function that puts the store back into its present state. */
+  backUp(): () => void {
+    const [current, removed] = [this.current, this.#removed]
+    return () => {
+      this.current = current
+      this.#removed = removed
+    }
+  }
+
   /** The options that the log takes from the store at startup. */
   walOptions(group: GroupId): Pick<WalOptions, 'manifest' | 'checkpoint'> {
     const read = () => this.#removed

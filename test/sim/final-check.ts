@@ -9,6 +9,7 @@ import type { NodeId } from '../../raft/index.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { CheckContext } from './check-context.ts'
 import { checkLongEntry } from './long-entries.ts'
+import { checkLostTerm } from './lost-term.ts'
 import type { SimulatedNode } from './node.ts'
 
 /** Long enough for several election timeouts of the isolated node. */
@@ -39,6 +40,7 @@ export class FinalCheck {
     else if (kind === 'deafFollower') await this.#cutOffFollower(false)
     else if (kind === 'isolatedLeader') await this.#isolateLeader()
     else if (kind === 'deadLeader') await this.#killLeader()
+    else if (kind === 'lostTerm') await checkLostTerm(this.#context)
     else await checkLongEntry(this.#context, (node) => this.#cutOff(node, true))
   }
 

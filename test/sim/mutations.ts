@@ -156,6 +156,11 @@ const replication: readonly Mutation[] = [
     'return quorumOf(state, 1, (progress) => (progress === peer ? 1 : 0)) === 1',
     'return true',
   ]),
+  mutate('confirm the term with a read request while in doubt', 'RAFT.md, reads at a follower; trap 22', [
+    'raft/roles/follower.ts',
+    'const proof = state.doubt === 0 && ',
+    'const proof = ',
+  ]),
   mutate('confirm later reads with an earlier response', 'RAFT.md, reads at a follower; trap 10', [
     'raft/pending-reads.ts',
     'if (id > requestId) break',

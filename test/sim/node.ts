@@ -79,6 +79,8 @@ export class SimulatedNode {
   readonly #world: World
   readonly #random: Random
   #starts = 0
+  /** How often the directory was restored from a copy, which puts the node in doubt. */
+  #doubt = 0
   #current: ProcessState | undefined
 
   constructor(id: NodeId, world: World, random: Random) {
@@ -171,6 +173,18 @@ export class SimulatedNode {
     this.store.wipe()
     this.#world.oracle.model(this.id).wiped()
     this.#world.trace.note('wipe', this.id, this.incarnation)
+  }
+
+  /** Copies the directory of a stopped node. Returns a function that restores the copy while the node is down. */
+  backUp(): () => void {
+    const files = this.disk.files.image()
+    const restores = [this.store.backUp(), this.#world.oracle.model(this.id).backUp()]
+    return () => {
+      this.disk.wipe()
+      for (const [path, bytes] of files) this.disk.files.setContents(path, bytes)
+      for (const restore of restores) restore()
+      this.#world.trace.note('restore', this.id, ++this.#doubt)
+    }
   }
 
   pause(): void {
@@ -277,6 +291,7 @@ export class SimulatedNode {
       id: this.id,
       incarnation: this.incarnation,
       memberIds: ids,
+      doubt: this.#doubt,
       storage,
       ...(checkpoint && { checkpoint: checkpoint.mark }),
       transport: { send: (message) => this.#send(state, message) },
@@ -290,7 +305,7 @@ export class SimulatedNode {
         onInstall: (offer) => state.checkpointing?.offer(offer),
         onTrusted: () => {},
         onDataLoss: (why) =>
-          this.#fail(state, new InvariantError(`no disk in this simulator loses synced data, but ${why}`)),
+          this.#fail(state, new InvariantError(`no disk in this simulator loses data unnoticed, but ${why}`)),
       },
       onFatal: (error) => this.#fail(state, error),
       tuning: {

@@ -53,7 +53,7 @@ export interface CriticalFaults {
 }
 
 /** The checks that can follow the fault phase (final-check.ts). */
-export const finalCheckKinds = ['none', 'rejoin', 'deafFollower', 'isolatedLeader', 'deadLeader'] as const
+export const finalCheckKinds = ['none', 'rejoin', 'deafFollower', 'isolatedLeader', 'deadLeader', 'lostTerm'] as const
 export type FinalCheckKind = (typeof finalCheckKinds)[number]
 
 export interface Swarm {

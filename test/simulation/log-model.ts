@@ -173,6 +173,18 @@ export class LogModel {
     this.synced = new LogView()
   }
 
+  /** Returns a function that puts the synced log back into its present state, as a restored copy does. */
+  backUp(): () => void {
+    const copy = new LogView()
+    copy.reset(this.synced)
+    copy.hardState = this.synced.hardState
+    return () => {
+      this.#unsynced.length = 0
+      this.former = this.synced
+      this.synced = copy
+    }
+  }
+
   /** Moves unsynced records to `synced`, one by one, until it equals what was found. */
   #matchPrefix(found: RecoveredLog): boolean {
     if (this.synced.equals(found)) return true
