@@ -256,38 +256,16 @@ async function untilSupported(
   settings: Settings,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  for (const name of new Set([...queues, ...overrides].flatMap((each) => Object.keys(each.settings ?? {})))) {
-    const { machineVersion } = queueSettings[name as QueueSettingName]
-    await session.machineVersion.until(machineVersion, `setting '${name}'`, settings.publishTimeoutMs, signal)
-  }
-  if (policies.length > 0)
-    await session.machineVersion.until(featureVersions.policies, 'policies', settings.publishTimeoutMs, signal)
-  if (virtualHostMetadata.length > 0)
-    await session.machineVersion.until(
-      featureVersions.metadata,
-      'metadata of virtual hosts',
-      settings.publishTimeoutMs,
-      signal,
-    )
-  if (streams.some(({ offload }) => offload))
-    await session.machineVersion.until(featureVersions.bucket, "'offload'", settings.publishTimeoutMs, signal)
-  if (limits !== undefined) {
-    await session.machineVersion.until(featureVersions.clusterLimits, 'limits', settings.publishTimeoutMs, signal)
-  }
-  if (residentPrefixes)
-    await session.machineVersion.until(
-      featureVersions.keyspace,
-      'in-memory prefixes',
-      settings.publishTimeoutMs,
-      signal,
-    )
-  if (patterns.length > 0)
-    await session.machineVersion.until(
-      featureVersions.protectedNames,
-      'protected names',
-      settings.publishTimeoutMs,
-      signal,
-    )
+  const until = (version: number, feature: string) =>
+    session.machineVersion.until(version, feature, settings.publishTimeoutMs, signal)
+  for (const name of new Set([...queues, ...overrides].flatMap((each) => Object.keys(each.settings ?? {}))))
+    await until(queueSettings[name as QueueSettingName].machineVersion, `setting '${name}'`)
+  if (policies.length > 0) await until(featureVersions.policies, 'policies')
+  if (virtualHostMetadata.length > 0) await until(featureVersions.metadata, 'metadata of virtual hosts')
+  if (streams.some(({ offload }) => offload)) await until(featureVersions.bucket, "'offload'")
+  if (limits !== undefined) await until(featureVersions.clusterLimits, 'limits')
+  if (residentPrefixes) await until(featureVersions.keyspace, 'in-memory prefixes')
+  if (patterns.length > 0) await until(featureVersions.protectedNames, 'protected names')
   for (const user of users) await untilLimitsApply(session, settings, withTrustMap(user), signal)
   const features = {
     schedules: schedules.length > 0,
@@ -299,10 +277,8 @@ async function untilSupported(
     'exchanges of adapters': exchanges.some(({ protocol, deduplicates }) => protocol !== undefined || deduplicates),
     'imported passwords': users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password)),
   }
-  for (const [feature, isUsed] of Object.entries(features)) {
-    if (isUsed)
-      await session.machineVersion.until(featureVersions.virtualHosts, feature, settings.publishTimeoutMs, signal)
-  }
+  for (const [feature, isUsed] of Object.entries(features))
+    if (isUsed) await until(featureVersions.virtualHosts, feature)
 }
 
 /**
