@@ -15,6 +15,7 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-versi
 import { observed } from './observed.ts'
 import type { Installation, Program } from './program.ts'
 import { releasedProgram, withReplica } from './released-program.ts'
+import { certificateOf } from './socket.ts'
 import type { Release } from './swarm.ts'
 
 export const presentProgram: Program = {
@@ -44,7 +45,7 @@ export function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['ass
     const core: NodeCore = withReplica(new NodeCore({ ...options, mesh: observed(mesh, { send }) }))
     return {
       core,
-      takeClient: (socket) => core.gateway.adopt(socket),
+      takeClient: (socket) => core.gateway.adopt(socket, { identity: certificateOf(socket) }),
       takePeer: (socket) => mesh.accept(socket),
     }
   }

@@ -5,6 +5,7 @@
  * A socket that stays open never loses a frame.
  */
 
+import type { VerifiedIdentity } from '../../node/auth/identity.ts'
 import type { PeerSocket } from '../../node/peers/mesh-options.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import type { NodeClock } from '../simulation/node-clock.ts'
@@ -21,6 +22,8 @@ const BREAK_MS = [0, 20] as const
 
 /** One process. Earlier and later processes of the same node or client may have the same address. */
 export interface Host {
+  /** The verified certificate of a client. */
+  certificate?: VerifiedIdentity
   readonly name: string
   readonly clock: NodeClock
   /** The program of a node; undefined for a client. */
@@ -297,4 +300,9 @@ export class SimulatedSocket implements PeerSocket {
     this.#forget()
     for (const handler of this.#onClose.splice(0)) handler()
   }
+}
+
+/** The certificate of the process at the other end. */
+export function certificateOf(socket: object): VerifiedIdentity | undefined {
+  return socket instanceof SimulatedSocket ? socket.peer.host.certificate : undefined
 }

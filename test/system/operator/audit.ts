@@ -5,6 +5,7 @@ import { Violation } from '../../simulation/violation.ts'
 import { read, readers, readWith } from './readers.ts'
 import { READABLE } from './simulation.ts'
 import type { Site } from './site.ts'
+import { checkTrust } from './trust.ts'
 import { ORDERS, type World } from './world.ts'
 
 const DAMAGE_ALARM = /missing or damaged/
@@ -100,6 +101,7 @@ export async function audit(world: World, site: Site): Promise<void> {
     await readWith(world, site, kind, readers[kind])
   }
   await checkStreams(world, site, 'all')
+  await checkTrust(world, site)
 }
 
 /** Reads each stream. It may have a message twice only if a reset has asked for that. */

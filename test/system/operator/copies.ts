@@ -11,6 +11,7 @@ import { publish, startTraffic, transact } from './publishers.ts'
 import { SUCCEEDS } from './simulation.ts'
 import type { Site } from './site.ts'
 import { awaitDeletions, createAgain, releaseObjects } from './streams.ts'
+import { changeTrust } from './trust.ts'
 import { type Copy, ORDERS, type Role, type World } from './world.ts'
 
 const VALID = 'a backup that is called valid has its messages'
@@ -38,6 +39,7 @@ async function verified(site: Site, content: Buffer, ledgers: Map<string, Ledger
   return {
     content,
     ledgers,
+    trust: site.trust,
     validUntilMs: (refersTo?.validUntil.getTime() ?? Number.POSITIVE_INFINITY) - EPOCH_MS,
     machine,
     missingMessages,
@@ -65,7 +67,7 @@ async function coldCopy(world: World): Promise<Copy> {
   await production.stop()
   const content = production.nodes.map(({ disk }) => disk.image())
   await production.start()
-  return { content, ledgers, validUntilMs }
+  return { content, ledgers, trust: production.trust, validUntilMs }
 }
 
 /** Makes a backup or a cold copy of production, and keeps it. */
@@ -81,10 +83,11 @@ export async function makeCopy(world: World): Promise<Copy | undefined> {
 }
 
 /** Makes a new site from the copy. Its nodes are not started yet. */
-async function siteFrom(world: World, role: string, { content, ledgers, validUntilMs }: Copy): Promise<Site> {
+async function siteFrom(world: World, role: string, { content, ledgers, trust, validUntilMs }: Copy): Promise<Site> {
   const isBackup = content instanceof Uint8Array
   const site = world.addSite(role, { nodes: isBackup ? world.random.pick([1, 1, 3]) : content.length })
   site.ledgers = copyOf(ledgers)
+  site.trust = trust
   if (Number.isFinite(validUntilMs))
     for (const key of world.stores.damaged.keys()) site.destroyed.add(segmentNameIn(key)!)
   if (isBackup) {
@@ -125,6 +128,7 @@ export async function goBack(world: World, role: Role, copy: Copy): Promise<void
 export async function loseProduction(world: World): Promise<void> {
   await makeCopy(world)
   startTraffic(world)
+  await changeTrust(world, world.production)
   await world.traffic
   if (world.random.chance(0.3)) await releaseObjects(world, world.production)
   await world.pause(5_000)

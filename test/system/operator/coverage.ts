@@ -65,6 +65,12 @@ export const minimumCoverage = {
   parentsRedrivenAlone: 250,
   interruptedRedrives: 250,
   flowCancels: 190,
+  addedRules: 900,
+  droppedRules: 900,
+  removedUsers: 80,
+  trustedLogins: 2_800,
+  refusedLogins: 1_500,
+  revokedLogins: 280,
 }
 
 export type Counts = typeof minimumCoverage

@@ -34,6 +34,7 @@ import {
 import { publish, startTraffic } from './publishers.ts'
 import { readAtOnce, readDuringOutages } from './readers.ts'
 import { SUCCEEDS } from './simulation.ts'
+import { addOperator, changeTrust } from './trust.ts'
 import { ORDERS, World } from './world.ts'
 
 type Procedure = (world: World) => Promise<void>
@@ -82,6 +83,7 @@ async function operate(world: World): Promise<void> {
   await publish(world, world.production, 25)
   await untilOffloaded(world, world.production)
   if (heldBackAt !== undefined) await upgrade(world)
+  if (world.trustRandom.chance(0.5)) await addOperator(world, world.production)
   if (hasLinks) await setUpLinks(world)
   if (faultEveryMs !== undefined) world.spawn(injectFaults(world, faultEveryMs))
   await auditAll(world)
@@ -92,6 +94,7 @@ async function operate(world: World): Promise<void> {
     const procedure = own.chance(0.4) && hasLoss ? findLostObject : drawn
     world.trace.note('procedure', procedure.name)
     startTraffic(world)
+    for (let left = 2; left > 0; left--) await changeTrust(world, world.production)
     await world.pause(3_000)
     await procedure(world)
     // The next procedure then begins while the cluster still copies borrowed objects.

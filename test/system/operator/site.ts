@@ -1,17 +1,24 @@
 /** One cluster with its own network, its clients, and the ledgers of its streams. A restore or a copy makes a new site. */
 import type { Client } from '../../../client/index.ts'
 import { type Machine, type OffloadedSegment, PAGE_BYTES } from '../../../node/machine/index.ts'
+import { CERTIFICATE_ISSUER, type Identity } from '../../../wire/model/trust.ts'
 import { SimulatedClient } from '../client.ts'
-import type { SimulatedNode } from '../node.ts'
+import { EPOCH_MS, type SimulatedNode } from '../node.ts'
 import { NodeGroup, type NodeGroupSetup } from '../node-group.ts'
 import { connectionsOf } from '../protocols/connections.ts'
 import type { Ledger } from './ledger.ts'
 import { type Simulation, SUCCEEDS } from './simulation.ts'
 import type { Endpoint, Stores } from './stores.ts'
 
+export const OPERATOR = 'operator'
+/** The sorted trust rules of each user. */
+export type Trust = Readonly<Record<string, readonly string[]>>
+
 export class Site extends NodeGroup {
   readonly name: string
   ledgers = new Map<string, Ledger>()
+  /** Undefined if the cluster has no users. */
+  trust: Trust | undefined
   /** The names of the segments whose last intact copy the simulation may have destroyed. */
   readonly destroyed = new Set<string>()
   /** The folder that the cluster must keep. Null once it has had a twin, or was rolled back. */
@@ -69,8 +76,12 @@ export class Site extends NodeGroup {
     return this.#simulation.until(SUCCEEDS, () => !this.areCaughtUp() && `the nodes of ${this.name} do not catch up`)
   }
 
-  process(): SimulatedClient {
-    return new SimulatedClient(`c${++this.#clients}`, this.network, this.random.fork(), 0)
+  /** `claims` are those of the process's certificate. */
+  process(claims: Identity['claims'] = { cn: OPERATOR }): SimulatedClient {
+    const process = new SimulatedClient(`c${++this.#clients}`, this.network, this.random.fork(), 0)
+    if (this.trust !== undefined)
+      process.host.certificate = { issuer: CERTIFICATE_ISSUER, claims, expiresAtMs: 2 * EPOCH_MS }
+    return process
   }
 
   connect(process: SimulatedClient, nodes = this.nodes): Promise<Client> {

@@ -7,7 +7,7 @@ import type { NodeGroupSetup } from '../node-group.ts'
 import type { Program } from '../program.ts'
 import { Ledger } from './ledger.ts'
 import { Simulation, SUCCEEDS } from './simulation.ts'
-import { Site } from './site.ts'
+import { Site, type Trust } from './site.ts'
 import { Stores } from './stores.ts'
 
 /** Production offloads this stream. */
@@ -24,6 +24,7 @@ export interface Copy {
   /** A backup file, or the directories of a cold copy. */
   readonly content: Buffer | readonly DirectoryImage[]
   readonly ledgers: Map<string, Ledger>
+  readonly trust: Trust | undefined
   /** In simulated time. Infinite if the copy needs no object. */
   readonly validUntilMs: number
 }
@@ -61,6 +62,8 @@ function drawSettings(random: Random) {
 export class World extends Simulation {
   readonly settings = drawSettings(this.random)
   readonly stores = new Stores(this)
+  /** For the changes of users. */
+  readonly trustRandom = this.noise.fork()
   /** The sites that have not been dismantled. */
   readonly sites = new Set<Site>()
   production!: Site

@@ -7,12 +7,14 @@ import { createHandler as kafka } from '../../../node/adapters/kafka/adapter.ts'
 import { createHandler as redis } from '../../../node/adapters/redis/adapter.ts'
 import { adapterServicesOf } from '../../../node/adapters/shared/host.ts'
 import { createHandler as sqs } from '../../../node/adapters/sqs/adapter.ts'
+import { setSocketIdentity } from '../../../node/auth/identity.ts'
 import { BucketError, type ObjectStore } from '../../../node/bucket/store.ts'
 import type { SimulatedBucket } from '../../bucket/simulated.ts'
 import type { Release } from '../../releases/releases.ts'
 import type { AssembledAdapter, Program, ProgramParts } from '../program.ts'
 import { assemblerOf, type CoreParts, type Installations, presentProgram } from '../programs.ts'
 import { importRelease } from '../released-program.ts'
+import { certificateOf } from '../socket.ts'
 import { byteSocket } from './byte-socket.ts'
 
 interface ReleasedExports extends ProgramParts, CoreParts {
@@ -46,7 +48,11 @@ const withAdapters: Program = {
     for (const [name, handler] of Object.entries(handlers)) {
       handler.start?.(config.listen)
       adapters[name] = {
-        take: (socket) => handler.serve(byteSocket(socket)),
+        take(socket) {
+          const [bytes, certificate] = [byteSocket(socket), certificateOf(socket)]
+          if (certificate !== undefined) setSocketIdentity(bytes, certificate)
+          handler.serve(bytes)
+        },
         drain: () => handler.drain(config.drainMs),
       }
     }
