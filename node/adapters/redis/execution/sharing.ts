@@ -39,7 +39,7 @@ export class Sharing {
 
   /** Tries to add the requests to a shared pipeline. Returns false if that fails, and then never calls the listener. */
   pipeline(raw: RawClient, requests: readonly Request[], listener: SharedListener): boolean {
-    if (!this.#mayShare(requests)) return false
+    if (!requests.some(mayWrite) || !this.#mayShare(requests)) return false
     const connection = this.#connection
     const { session } = raw
     const [router, routed, names] = [new Router(connection), [] as Request[], [] as string[]]
@@ -145,6 +145,10 @@ export class Sharing {
 /** Whether the request is a command on keys that neither blocks nor pops, so that nothing is left to do after its result. */
 export function isPlain({ command }: Request): boolean {
   return 'plan' in command! && !command.flags?.includes('blocking') && !command.isPop
+}
+
+function mayWrite({ command }: Request): boolean {
+  return command!.resident?.writes === true || (command as PlannedCommand).mayShare !== undefined
 }
 
 /** Returns one request for commands on in-memory keys: those of an EXEC, or a single command. */
