@@ -135,7 +135,7 @@ export interface BaseNodeOptions {
   /**
    * How long a node may be unreachable before its sessions are detached and their in-flight messages go to other
    * consumers. If the node's address refuses connections, the sessions of its adapters and embedded clients are
-   * detached at once. Default: 10,000.
+   * detached at once. Default: 10,000, or five election timeouts if that is longer.
    */
   readonly nodeGraceMs?: number | undefined
   /** How long the cluster keeps the session of a disconnected client. Default: 60,000. */
@@ -156,7 +156,7 @@ export interface BaseNodeOptions {
   readonly drainMs?: number | undefined
   /**
    * How long a node without a leader keeps its clients. It then closes their sockets, so that they try other nodes.
-   * Default: 5,000.
+   * Default: 5,000, or five election timeouts if that is longer.
    */
   readonly leaderlessCloseMs?: number | undefined
 
@@ -365,12 +365,12 @@ const schema = z.strictObject({
   heartbeatMs: milliseconds(1, 60_000).optional(),
   electionTimeoutMs: milliseconds(2, hourMs).default(600),
   tickMs: milliseconds(1, 1_000).default(10),
-  nodeGraceMs: milliseconds(1, hourMs).default(10_000),
+  nodeGraceMs: milliseconds(1, hourMs).optional(),
   sessionLeaseMs: milliseconds(1, limits.delayMsMax).default(defaults.sessionLeaseMs),
   detachGraceMs: milliseconds(0, hourMs).default(defaults.detachGraceMs),
   clientHeartbeatMs: milliseconds(10, hourMs).default(5_000),
   drainMs: milliseconds(0, hourMs).default(5_000),
-  leaderlessCloseMs: milliseconds(1, hourMs).default(5_000),
+  leaderlessCloseMs: milliseconds(1, hourMs).optional(),
   handshakeTimeoutMs: milliseconds(1, hourMs).default(5_000),
   connectionsMax: z.int().min(1).max(limits.sessionsMax).default(10_000),
   clientBufferBytesMax: bytes(BUFFER_BYTES_MIN).default(16 * MIB),
@@ -393,7 +393,10 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
   if (!parsed.success) throw new MeshError('Validation', describeIssues(parsed.error.issues, knownAdapters))
   const { base, adapters } = splitOptions(parsed.data, knownAdapters)
   const { electionTimeoutMs, heartbeatMs = Math.min(HEARTBEAT_MS, Math.floor(electionTimeoutMs / 2)) } = base
-  const options = { ...base, heartbeatMs }
+  // An election begins within two election timeouts, and takes three round trips, each of up to one more.
+  const electionMs = 5 * electionTimeoutMs
+  const { leaderlessCloseMs = Math.max(5_000, electionMs), nodeGraceMs = Math.max(10_000, electionMs) } = base
+  const options = { ...base, heartbeatMs, leaderlessCloseMs, nodeGraceMs }
   const loopbackOnly = isLoopbackHost(options.listen.host) && Object.values(options.cluster).every(isLoopbackUrl)
   const diskReserveBytes = options.diskReserveBytes ?? Math.max(256 * MIB, 4 * options.segmentBytes)
   const problem =

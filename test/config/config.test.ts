@@ -75,6 +75,13 @@ describe('parseNodeOptions', () => {
     expect(parseNodeOptions({ ...valid, ...given, logger })).toMatchObject({ ...given, logger })
   })
 
+  it('waits for a slow election before it gives up on the leader or on a node, unless told otherwise', () => {
+    const slow = { ...valid, electionTimeoutMs: 3_000 }
+    expect(parseNodeOptions(slow)).toMatchObject({ leaderlessCloseMs: 15_000, nodeGraceMs: 15_000 })
+    const given = { leaderlessCloseMs: 100, nodeGraceMs: 200 }
+    expect(parseNodeOptions({ ...slow, ...given })).toMatchObject(given)
+  })
+
   it('accepts the largest and the smallest segment size, and derives the reserve from it', () => {
     const reserveOf = (change: Partial<NodeOptions>) => parseNodeOptions({ ...valid, ...change }).diskReserveBytes
     expect(reserveOf({ segmentBytes: 2 ** 30 })).toBe(2 ** 32)
