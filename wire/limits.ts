@@ -229,6 +229,8 @@ export const limits = {
   watchedKeysMax: 100_000,
   /** The most lists and streams that one Redis transaction may create. */
   createdKeysMax: 2_048,
+  /** The most pending entries that move into memory with their Redis stream. One log entry moves them all. */
+  convertedPendingMax: 10_000,
   /** The maximum number of messages that one Redis operation returns, and the approximate maximum of their bytes. */
   returnedMessagesMax: 10_000,
   returnedBytesMax: 16 * 1024 * 1024,

@@ -353,6 +353,22 @@ it('a dry run refuses a key whose escaped name grows too long', async () => {
   expect([code, stderr]).toEqual([1, expect.stringContaining('a name of more than 8 KiB')])
 })
 
+it('warns of a stream on disk that has too many pending entries for a script', async () => {
+  const [from, to] = clients()
+  const add = "for i = 1, 10001 do redis.call('XADD', KEYS[1], '1-' .. i, 'f', 'v') end"
+  for (const key of ['large', 'fits', 'rq:results:large']) {
+    await from.eval(add, 1, key)
+    const read = `XREADGROUP GROUP g c STREAMS ${key} >`
+    await send(from, `XGROUP CREATE ${key} g 0`, read, read)
+  }
+  await from.xack('fits', 'g', '1-1')
+  const { code, report } = await migrate(from, to, '--dry-run', '--json')
+  expect([code, report.check.warnings]).toEqual([
+    0,
+    [expect.stringMatching(/^scripts cannot use 1 streams, such as "large", .* 10000 pending entries/)],
+  ])
+})
+
 it('reports pending entries whose messages were deleted, and copies the others', async () => {
   const [from, to] = clients()
   await send(from, 'XADD s 1-1 a 1', 'XADD s 1-2 a 2', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >')

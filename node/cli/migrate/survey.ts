@@ -43,6 +43,8 @@ export interface Survey {
   refusal?: string | undefined
   /** The destination's keys that other protocols use. If `--replace` keeps them, they count for nothing else. */
   readonly shared: string[]
+  /** The streams that go to disk with too many pending entries for a conversion. */
+  readonly unconvertible: string[]
   longestString: number
 }
 
@@ -86,6 +88,7 @@ export async function survey(
     examples: [],
     problems: [],
     shared: [],
+    unconvertible: [],
     longestString: 0,
   }
   const residentPrefixes = destination.residentPrefixes.map(bytesOfText)
@@ -113,6 +116,8 @@ export async function survey(
         result.types[type] = (result.types[type] ?? 0) + 1
         if (framework !== undefined) result.frameworks.add(framework)
         if (++counts.keys <= EXAMPLES_MAX) result.examples.push(shownKey(database, keys[i]!))
+        if (own.partitions > 0 && own.redisPendingEntries > limits.convertedPendingMax)
+          result.unconvertible.push(shownKey(database, keys[i]!))
         if (problem !== undefined && ++counts.uncopyable <= EXAMPLES_MAX)
           result.problems.push(`${shownKey(database, keys[i]!)} ${problem}`)
       }

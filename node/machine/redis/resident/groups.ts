@@ -18,9 +18,6 @@ import { lengthFrom } from '../commands/keys.ts'
 import { valueAt } from '../rules/key-names.ts'
 import { groupCountsOf, groupsOf } from '../state/redis.ts'
 
-/** A conversion moves all pending entries in one log entry, so their number is bounded. */
-const MOVED_PENDING_MAX = 10_000
-
 const QUOTAS = [
   ['groups', 'redisGroups'],
   ['consumers', 'redisConsumers'],
@@ -82,8 +79,8 @@ function countsOf(stream: Stream): GroupCounts {
 /** Returns why the Redis groups of a stream on disk cannot move into memory. */
 export function groupMoveProblem(stream: Stream): string | undefined {
   const { pending } = countsOf(stream)
-  if (pending <= MOVED_PENDING_MAX) return undefined
-  return `its groups have ${pending} pending entries, and only ${MOVED_PENDING_MAX} can move; acknowledge some first`
+  if (pending <= limits.convertedPendingMax) return undefined
+  return `its groups have ${pending} pending entries, and only ${limits.convertedPendingMax} can move; acknowledge some first`
 }
 
 /** Estimates the memory that the groups of a stream on disk need after their move. */
