@@ -53,7 +53,7 @@ const BUCKET_RETRY_MS = 500
 const NO_BYTES = new Uint8Array(0)
 
 export interface PartitionReaderOptions {
-  readonly replica: { readonly machine: Pick<Machine, 'streams' | 'bucket'>; readonly isAlone: boolean }
+  readonly replica: { readonly machine: Pick<Machine, 'streams' | 'bucket' | 'redis'>; readonly isAlone: boolean }
   readonly bodies: BodyReader
   readonly segments: () => SegmentReader
   readonly clock: Clock
@@ -104,7 +104,7 @@ export class PartitionReader {
     const most = Math.min(bytesMax, PAGE_BYTES_MAX)
     const plan = () => {
       const view = this.#viewOf(stream, partition)
-      if (view.streamId !== streamId) throw noSuchStreamError(stream)
+      if (view.streamId !== streamId) throw noSuchStreamError(this.#options.replica.machine, stream)
       if (offset < view.offsets.first)
         throw new MeshError('OffsetGone', `the offset ${offset} of '${stream}' has been removed`)
       return view.plan(offset, end, most, PAGE_MESSAGES_MAX, withAborted)
@@ -259,7 +259,7 @@ export class PartitionReader {
 
   #viewOf(stream: string, partition: number): PartitionView {
     const view = this.#options.replica.machine.streams.partition(stream, partition)
-    if (view === undefined) throw noSuchStreamError(stream)
+    if (view === undefined) throw noSuchStreamError(this.#options.replica.machine, stream)
     return view
   }
 
@@ -390,8 +390,10 @@ function startOf({ sealed, ranges }: Plan): string {
   return `${sealed?.segment.name} ${first?.partition} ${first?.offset}`
 }
 
-export function noSuchStreamError(name: string): MeshError {
-  return new MeshError('NotFound', noSuchStreamText(name))
+/** A reader is not registered in the cluster, so a Redis script may convert its stream at any time. */
+export function noSuchStreamError({ redis }: Pick<Machine, 'redis'>, name: string): MeshError {
+  const resident = `'${name}' is a Redis stream in memory, which other protocols cannot read; a Redis script may have moved it there`
+  return new MeshError('NotFound', redis.formOf(name) === 'stream' ? resident : noSuchStreamText(name))
 }
 
 export function messagesMissingError(name: string): MeshError {

@@ -45,7 +45,7 @@ const SEARCHES_MAX = 16
 export class StreamReads {
   readonly keyCounts: KeyCounts
   readonly #options: PartitionReaderOptions
-  readonly #machine: Pick<Machine, 'streams' | 'bucket'>
+  readonly #machine: Pick<Machine, 'streams' | 'bucket' | 'redis'>
   readonly #reader: PartitionReader
   readonly #compacted: CompactedReads
 
@@ -60,7 +60,7 @@ export class StreamReads {
   /** Returns the stream's info. With `wallMs` it includes each partition's first offset at or after that time. */
   async infoAt(name: string, wallMs?: number): Promise<StreamInfo> {
     const info = this.#machine.streams.info(name)
-    if (info === undefined) throw noSuchStreamError(name)
+    if (info === undefined) throw noSuchStreamError(this.#machine, name)
     if (wallMs === undefined) return info
     const offsets: number[] = []
     const [all, segments] = [this.#machine.streams.findTime(name, wallMs)!, this.#options.segments]
@@ -160,7 +160,7 @@ export class StreamReads {
     const plan = this.#machine.streams.planRead(name, cursor, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
     if (plan === undefined)
       throw this.#machine.streams.info(name) === undefined
-        ? noSuchStreamError(name)
+        ? noSuchStreamError(this.#machine, name)
         : new MeshError('Precondition', replacedStreamText(name))
     if (plan.isIncomplete) throw incomplete(name)
     return plan

@@ -1,5 +1,6 @@
 /** Consumer groups of streams in memory, on three nodes. */
 import { expect, it } from 'vitest'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
 
 const mesh = useCluster(3)
@@ -32,4 +33,16 @@ it('XREADGROUP on a stream in memory ends at its timeout, and does not block in 
   expect(await redis.call(...read(5))).toBeNull()
   expect(await redis.eval(CALL, 0, ...read(0))).toBeNull()
   expect(await redis.multi([['call', ...read(0)]]).exec()).toEqual([[null, null]])
+})
+
+it('A reader of the SDK fails with the cause when a script moves its stream into memory', async () => {
+  const [redis, client, key] = [redisAt(mesh()), closeAfterTest(await mesh().client('n2')), newKey()]
+  await redis.xadd(key, '*', 'n', 1)
+  const reader = client.stream(key).read({ from: 'first' })[Symbol.asyncIterator]()
+  await reader.next()
+  const failure = errorOf(reader.next())
+  await redis.eval(CALL, 0, 'XADD', key, '*', 'n', 2)
+  const cause = `'${key}' is a Redis stream in memory, which other protocols cannot read`
+  expect(await failure).toContain(cause)
+  expect(await errorOf(client.stream(key).stats())).toContain(cause)
 })

@@ -39,7 +39,7 @@ export const streamQueries = {
       if (timeMs !== undefined)
         return context.streams.infoAt(name, timeMs).then((info) => withTerms(info, query, context))
       const info = context.machine.streams.info(name)
-      if (info === undefined) throw noSuchStreamError(name)
+      if (info === undefined) throw noSuchStreamError(context.machine, name)
       return withKeyCounts([info], query, context, ([counted]) => withTerms(counted!, query, context))
     },
   },
