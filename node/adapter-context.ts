@@ -45,8 +45,8 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       get leader() {
         return replica.role.leader
       },
-      get voterCount() {
-        return replica.membership?.voters.length ?? 0
+      get otherVoters() {
+        return Math.floor((replica.membership?.voters.length ?? 0) / 2)
       },
       catchUp: () =>
         replica.barrier().then(

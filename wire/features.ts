@@ -107,4 +107,6 @@ export const featureVersions = {
   packedReceipts: 9,
   /** Redis streams in memory have consumer groups. */
   residentGroups: 9,
+  /** A raw Redis command may have `otherVoters`. */
+  waitInScripts: 9,
 } as const satisfies Record<string, number>

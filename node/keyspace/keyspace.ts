@@ -15,6 +15,8 @@ export interface Keyspace {
   readonly machineMs: number
   /** The caller. Empty for a session without a user. */
   readonly user: string
+  /** The reply of WAIT. */
+  readonly otherVoters: number
   /** Whether the machine version has consumer groups for resident streams. */
   readonly hasGroups: boolean
   readonly meter: Meter
@@ -42,6 +44,8 @@ export interface Keyspace {
    * also for WATCH. A collection that is left empty is deleted, unless it is a stream. Throws WRONGTYPE.
    */
   write<Type extends CollectionType>(key: string, type: Type): Values[Type]
+  /** Like `write`, for a change of a stream's groups. As in Redis, WATCH ignores it unless it creates the key. */
+  writeGroups(key: string): Values['stream']
   /** Replaces the key's value and expiry. Keys may share a value object, since values are copied on write. */
   set(key: string, value: Value, expiryMs: number | 'kept'): void
   /** Sets the expiry of a key that exists. A time that is not after `nowMs` deletes the key. */

@@ -5,7 +5,7 @@
  *
  *     section:     u8 COMMANDS_MARK | u8 flags (wire/frames/pipeline.ts) | transactions, up to the end
  *     transaction: number of commands | commands | number of contents | contents | string
- *     command:     number: 2 × database, plus 1 for RESP3 | strings: the arguments
+ *     command:     number: 32 × otherVoters + 2 × database, plus 1 for RESP3 | strings: the arguments
  *     content:     number: database | number: from | number: index of the type | string: key | string: version | strings
  *     strings:     number of strings | for each: number of bytes | bytes
  *
@@ -23,8 +23,13 @@ import { DATABASES } from './base/names.ts'
  * The most commands of a transaction, and the most strings in a section, which bounds the work of decoding it. A client's
  * largest transaction has fewer strings. The small limits are those before machine version 9.
  */
-const SMALL = { commandsMax: limits.batchMessagesMax, stringsMax: 1_100_000 }
-const LARGE = { commandsMax: limits.transactionCommandsMax, stringsMax: limits.transactionArgumentsMax + 100_000 }
+const SMALL = { commandsMax: limits.batchMessagesMax, stringsMax: 1_100_000, bitsMax: 2 * DATABASES - 1 }
+const LARGE = {
+  commandsMax: limits.transactionCommandsMax,
+  stringsMax: limits.transactionArgumentsMax + 100_000,
+  bitsMax: 2 ** 14,
+}
+type SectionLimits = Record<keyof typeof LARGE, number>
 const MALFORMED = Symbol('malformed')
 
 export interface SectionTransaction {
@@ -37,7 +42,8 @@ export function encodeSection(transactions: readonly RedisTransaction[], attempt
   let text = String.fromCharCode(COMMANDS_MARK, ATTEMPT_FLAGS[attempt])
   for (const { commands = [], contents = [], operations, conditions, sealed, loaded, isStrict } of transactions) {
     text += number(commands.length)
-    for (const { database, isResp3, args } of commands) text += number(2 * database + Number(isResp3)) + strings(args)
+    for (const { database, isResp3, otherVoters = 0, args } of commands)
+      text += number(32 * otherVoters + 2 * database + Number(isResp3)) + strings(args)
     text += number(contents.length)
     for (const { database, from, type, key, version, items } of contents) {
       text += number(database) + number(from) + number(contentTypes.indexOf(type))
@@ -78,16 +84,13 @@ export function decodeSection(section: Uint8Array, mayBeLarge = false): SectionT
 
 class SectionReader {
   readonly #bytes: Buffer
-  readonly #commandsMax: number
+  readonly #limits: SectionLimits
   #at = 2
   #stringsLeft: number
 
-  constructor(
-    { buffer, byteOffset, length }: Uint8Array,
-    { commandsMax, stringsMax }: Record<keyof typeof LARGE, number>,
-  ) {
-    this.#commandsMax = commandsMax
-    this.#stringsLeft = stringsMax
+  constructor({ buffer, byteOffset, length }: Uint8Array, sectionLimits: SectionLimits) {
+    this.#limits = sectionLimits
+    this.#stringsLeft = sectionLimits.stringsMax
     this.#bytes = Buffer.from(buffer, byteOffset, length)
   }
 
@@ -98,11 +101,11 @@ class SectionReader {
   transaction(): SectionTransaction {
     const commands: RawCommand[] = []
     const contents: KeyContent[] = []
-    for (let left = this.#number(this.#commandsMax); left > 0; left--) {
-      const bits = this.#number(2 * DATABASES - 1)
+    for (let left = this.#number(this.#limits.commandsMax); left > 0; left--) {
+      const bits = this.#number(this.#limits.bitsMax)
       const args = this.#strings()
       if (args.length === 0) throw MALFORMED
-      commands.push({ database: bits >> 1, isResp3: (bits & 1) === 1, args })
+      commands.push({ database: (bits & 31) >> 1, isResp3: (bits & 1) === 1, otherVoters: bits >> 5, args })
     }
     for (let left = this.#number(limits.batchMessagesMax); left > 0; left--) {
       const [database, from] = [this.#number(DATABASES - 1), this.#number()]

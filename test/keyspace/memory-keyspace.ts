@@ -101,6 +101,8 @@ export class MemoryKeyspace implements Keyspace {
     return this.nowMs
   }
 
+  otherVoters = 0
+  writeGroups = (key: string) => this.write(key, 'stream')
   may = () => true
   require(): void {}
   roomForPending = () => Infinity

@@ -298,6 +298,8 @@ export function isResidentForm(form: KeyForm, family: 'list' | 'stream'): boolea
 export interface RawCommand {
   readonly database: number
   readonly isResp3: boolean
+  /** For WAIT in a script, since the machine does not know the cluster's members. Since machine version 9. */
+  readonly otherVoters?: number | undefined
   readonly args: readonly string[]
 }
 

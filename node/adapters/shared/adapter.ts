@@ -63,8 +63,8 @@ export interface Cluster {
   readonly isReady: boolean
   /** The id of the leader, if the node knows one. */
   readonly leader: string | undefined
-  /** The number of voting members, as far as the node knows. */
-  readonly voterCount: number
+  /** The number of voters that form a majority together with the leader, as far as the node knows. */
+  readonly otherVoters: number
   /**
    * Resolves when the replica has applied all that was confirmed before the call (ReadIndex). Rejects with MeshError
    * NoQuorum.

@@ -1,7 +1,7 @@
 /** XPENDING and the parts of XINFO that describe the consumer groups of resident streams. */
 
 import type { GroupRow, PendingRow } from '../../../wire/redis/results.ts'
-import { ELEMENT_UNITS, STEP_UNITS } from '../base/meter.ts'
+import { COMMAND_UNITS_MAX, ELEMENT_UNITS, STEP_UNITS } from '../base/meter.ts'
 import type { Reply } from '../base/replies.ts'
 import type { Keyspace } from '../keyspace.ts'
 import type { PendingEntry, StreamGroup } from '../values/stream-group.ts'
@@ -15,6 +15,8 @@ import type { Strings } from './rows.ts'
 const PAGE_ENTRIES = 256
 /** The cost of describing a group or a consumer. */
 const ROW_UNITS = 5 * ELEMENT_UNITS
+/** Consumers cannot be listed in pages, so a group with the most that are allowed fits into every budget. */
+const GROUP_UNITS_MAX = COMMAND_UNITS_MAX / 4
 
 const replies = new GroupReplies((name) => name)
 
@@ -27,7 +29,7 @@ function pendingRow({ meter, machineMs }: Keyspace, entry: PendingEntry): Pendin
 /** Without `listed` the row has no consumers. Otherwise the group and each consumer list so many pending entries. */
 function groupRow(keyspace: Keyspace, stream: StreamValue, group: StreamGroup, listed?: number): GroupRow {
   const { meter, machineMs } = keyspace
-  meter.charge(ROW_UNITS * (1 + (listed === undefined ? 0 : group.consumerCount)))
+  meter.charge(Math.min(ROW_UNITS * (1 + (listed === undefined ? 0 : group.consumerCount)), GROUP_UNITS_MAX))
   const entriesOf = (consumer?: string) =>
     listed ? group.pendingFrom(0n, listed, consumer).map((entry) => pendingRow(keyspace, entry)) : []
   const lag = stream.countAfter(group.lastId)

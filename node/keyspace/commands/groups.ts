@@ -4,7 +4,7 @@ import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
 import { entryId, hasArity, quotedArgument, word } from '../base/arguments.ts'
 import { error, groupExists, wrongArity } from '../base/errors.ts'
-import { Abort, ELEMENT_UNITS, STEP_UNITS } from '../base/meter.ts'
+import { Abort, COMMAND_UNITS_MAX, ELEMENT_UNITS, STEP_UNITS } from '../base/meter.ts'
 import { nameOfKey } from '../base/names.ts'
 import { Aggregate, NO_ARRAY, OK, type Reply } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommands } from '../keyspace.ts'
@@ -26,6 +26,8 @@ import { streamsOf, xreadOptions } from './stream-options.ts'
 /** The cost of copying a group for a change, and that of changing a pending entry, which is in two trees. */
 const EDIT_UNITS = 6 * ELEMENT_UNITS
 const PENDING_UNITS = 3 * ELEMENT_UNITS
+/** The deletion of a consumer cannot be split, so it fits into every budget. The limit on pending entries bounds it. */
+const DELETION_UNITS_MAX = 0.75 * COMMAND_UNITS_MAX
 /** A read that finds nothing renews its consumer's idle time only after this long, so that most polls write nothing. */
 const CONSUMER_IDLE_MS_MAX = 1_000
 
@@ -62,7 +64,7 @@ export function findGroup(keyspace: Keyspace, key: string, name: string, isRead 
 
 /** Returns the stream for a change of one of its groups, and charges for that change. */
 function streamToEdit(keyspace: Keyspace, key: string): StreamValue {
-  const stream = keyspace.write(key, 'stream')
+  const stream = keyspace.writeGroups(key)
   keyspace.meter.charge(EDIT_UNITS + ELEMENT_UNITS * stream.groups.usage.byCreator.size)
   return stream
 }
@@ -153,7 +155,7 @@ function deleteConsumer(keyspace: Keyspace, args: Strings): Reply {
   const [consumer, found] = [args[4]!, existing(subjectOf(keyspace, args), args)]
   if (found.group.consumer(consumer) === undefined) return 0
   const count = found.group.pendingCountOf(consumer)
-  keyspace.meter.charge(PENDING_UNITS * count)
+  keyspace.meter.charge(Math.min(ELEMENT_UNITS * count, DELETION_UNITS_MAX))
   edit(keyspace, found, (group) => group.deleteConsumer(consumer))
   keyspace.audit('deleteConsumer', found.key, found.group.name, count === 0)
   return count

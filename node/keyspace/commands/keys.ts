@@ -87,15 +87,11 @@ function memory(keyspace: Keyspace, args: Strings): Reply {
   return keyspace.sizeOf(args[2]!) ?? null
 }
 
-export function checkWaitArguments(args: readonly Argument[]): void {
+/** The connection's earlier writes have their replies by now, so they are on the disks of a majority. */
+export function wait(otherVoters: number, args: readonly Argument[]): Reply {
   integer(args[1])
   if (integer(args[2], error('timeout is not an integer or out of range')) < 0) throw error('timeout is negative')
-}
-
-/** A script's WAIT cannot count replicas, since the state machine does not know the cluster's members. */
-function wait(_: Keyspace, args: Strings): Reply {
-  checkWaitArguments(args)
-  return 0
+  return otherVoters
 }
 
 const deletion = writing(
@@ -126,7 +122,7 @@ export const keyCommands: KeyspaceCommands = {
     return args[1] ?? new Status('PONG')
   }),
   ECHO: keyless(2, (_, args) => args[1]!),
-  WAIT: { ...keyless(3, wait), since: 9 },
+  WAIT: { ...keyless(3, (keyspace, args) => wait(keyspace.otherVoters, args)), since: 9 },
   PUBLISH: keyless(3, publish(false), true),
   SPUBLISH: keyless(3, publish(true), true),
 }

@@ -107,7 +107,8 @@ export class StreamGroup {
 
   /** Deletes a consumer, which must exist, with its pending entries. */
   deleteConsumer(name: string): void {
-    for (const { id } of this.pendingFrom(0n, Infinity, name)) this.release(id)
+    for (const { id } of this.pendingFrom(0n, Infinity, name)) this.#pending.delete(id)
+    this.#pendingByConsumer.removeRange(...this.#ranksOf(name, 0n))
     this.#consumers.delete(name)
     this.#consumerNameBytes -= name.length
   }

@@ -106,6 +106,7 @@ function writeRow(context: ApplyContext, stream: Stream, partition: Partition, k
       quotaOwner,
       writer: value.writer ?? writerIn(context.state, stream),
       value: value.value,
+      version: value.version,
     })
   } else if (isHidden(deleted?.value)) {
     compacted.drop(deleted!)

@@ -26,15 +26,10 @@ export function putResident(
   value: Value,
   expiresMs: number,
   quotaOwner: string | undefined,
+  version?: number,
 ): void {
-  writeValue(context, name, {
-    index: 0,
-    position: 0,
-    bytes: name.length + bytesOf(value),
-    expiresMs,
-    quotaOwner,
-    value,
-  })
+  const bytes = name.length + bytesOf(value)
+  writeValue(context, name, { index: 0, position: 0, bytes, expiresMs, quotaOwner, value }, version)
 }
 
 /** The estimated heap of all resident keys, which counts toward the limit `redisMemory`. */

@@ -26,6 +26,8 @@ export interface CompactedMessage {
   writer?: string | undefined
   /** The value of an in-memory Redis key. Unset when the key is overwritten or deleted, to free the memory at once. */
   value?: Value | undefined
+  /** The offset of the last write that WATCH notices, if only the groups of this Redis stream have changed since. */
+  version?: number | undefined
 }
 
 /** The fields that this type adds to the message are derived, and are recomputed when a checkpoint is restored. */

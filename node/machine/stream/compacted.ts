@@ -154,6 +154,7 @@ export class CompactedMessages {
     const row = rowOf(message, (this.#byKey.get(key) ?? this.#hidden.get(key))?.key ?? key)
     if (message.value !== undefined) row.value = message.value
     if (message.writer !== undefined) row.writer = message.writer
+    if (message.version !== undefined) row.version = message.version
     this.rows.push(row)
     this.#pending.push(row)
     this.#bytes += bytes

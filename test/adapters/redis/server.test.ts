@@ -79,7 +79,7 @@ it('WAIT answers at once with the other voters of a majority, and INFO has the w
   await redis.set('waited', 1)
   expect([await redis.wait(1, 0), await redis.wait(5, 0)]).toEqual([1, 1])
   expect((await redis.multi().incr('waited').wait(1, 0).exec())!.map(([, reply]) => reply)).toEqual([2, 1])
-  expect(await redis.eval("return redis.call('WAIT', 1, 0)", 0)).toBe(0)
+  expect(await redis.eval("return redis.call('WAIT', 1, 0)", 0)).toBe(1)
   expect(await redis.info('server')).toContain('\narch_bits:64\r')
 })
 

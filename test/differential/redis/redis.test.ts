@@ -106,6 +106,10 @@ it.for(seeds(300))('Groups answer as in Redis across a conversion, and in script
     await run(random.chance(0.15) ? [['MULTI'], ...commands, ['EXEC']] : commands)
     if (i % 10 === 0) await describeAll()
   }
+  // A conversion fails a WATCH, so the remaining streams are converted first.
+  await run(streams.map((name) => ['EVAL', "return #redis.call('XRANGE', KEYS[1], '-', '+')", '1', name]))
+  for (let i = 0; i < BATCHES / 4; i++)
+    await run([['WATCH', ...streams], draw.streamCommand(), ['MULTI'], ['PING'], ['EXEC']])
   await describeAll()
   await run([['DEL', ...streams]])
 })

@@ -7,7 +7,7 @@ import { systemClock } from '../../../base/clock.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
-import { checkWaitArguments } from '../../../keyspace/commands/keys.ts'
+import { wait } from '../../../keyspace/commands/keys.ts'
 import type { Command, Commands, Connection } from '../command.ts'
 import { listedNames, subcommands } from './subcommands.ts'
 
@@ -163,14 +163,7 @@ export const serverCommands: Commands = {
   INFO: { arity: -1, run: info },
   // Every node takes writes. The other items are the replication offset and the replicas.
   ROLE: { arity: 1, run: () => ['master', 0, []] },
-  // The connection's earlier writes have their replies by now, so they are on the disks of a majority.
-  WAIT: {
-    arity: 3,
-    run({ services }, args) {
-      checkWaitArguments(args)
-      return Math.floor(services.host.cluster.voterCount / 2)
-    },
-  },
+  WAIT: { arity: 3, run: ({ services }, args) => wait(services.host.cluster.otherVoters, args) },
   TIME: {
     arity: 1,
     run() {

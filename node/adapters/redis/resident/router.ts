@@ -4,6 +4,7 @@
  * local replica. If the replica was out of date, the state machine stops the transaction.
  */
 
+import { featureVersions } from '../../../../wire/features.ts'
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../../keyspace/base/bytes.ts'
@@ -22,8 +23,9 @@ export function anyNameOf({ services, database }: Connection, key: Buffer): stri
   return services.host.redis.hasResidentKeys ? nameOfKey(latin1Of(key), database) : nameOf(key, database)
 }
 
-export function rawCommandOf({ database, version }: Connection, args: Args): RawCommand {
-  return { database, isResp3: version === 3, args: args.map(latin1Of) }
+export function rawCommandOf({ database, version, services: { host } }: Connection, args: Args): RawCommand {
+  const otherVoters = host.publicFacts.version < featureVersions.waitInScripts ? 0 : host.cluster.otherVoters
+  return { database, isResp3: version === 3, otherVoters, args: args.map(latin1Of) }
 }
 
 export function hasOneListOrStream({ family, keys }: KeyspaceCommand): boolean {

@@ -18,8 +18,8 @@ import { ValueRows } from '../values.ts'
 import { storedTimestamp, timestampOf } from './ranges.ts'
 import { inPartitions, partitionAt } from './streams.ts'
 
-/** The flags in a compacted message's row. The last two say that the name of its quota owner or writer follows. */
-const [TOMBSTONE, HAS_QUOTA_OWNER, HAS_WRITER] = [1, 2, 4]
+/** The flags in a compacted message's row. The last three say which optional fields follow. */
+const [TOMBSTONE, HAS_QUOTA_OWNER, HAS_WRITER, HAS_VERSION] = [1, 2, 4, 8]
 
 export const streamKeySections = {
   streamKeys: table({
@@ -106,10 +106,12 @@ export const streamKeySections = {
           const flags =
             (row.isTombstone ? TOMBSTONE : 0) +
             (row.quotaOwner === undefined ? 0 : HAS_QUOTA_OWNER) +
-            (row.writer === undefined ? 0 : HAS_WRITER)
+            (row.writer === undefined ? 0 : HAS_WRITER) +
+            (row.version === undefined ? 0 : HAS_VERSION)
           for (const value of [row.index, row.position, row.bytes, flags]) out.number(value)
           if (row.quotaOwner !== undefined) out.text(row.quotaOwner)
           if (row.writer !== undefined) out.text(row.writer)
+          if (row.version !== undefined) out.number(row.version)
           for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
           out.number(storedTimestamp(row))
           if (row.index > 0) references.add(row.index, row.position)
@@ -127,9 +129,10 @@ export const streamKeySections = {
         const key = compacted?.directory === undefined ? from.text() : from.unsharedText()
         const offset = readOffset(from, partition)
         const [index, position, bytes, flags] = [from.integer(), from.uint32(), from.integer(), from.integer()]
-        ensure(flags <= TOMBSTONE + HAS_QUOTA_OWNER + HAS_WRITER, 'a compacted message has unknown flags')
+        ensure(flags < 2 * HAS_VERSION, 'a compacted message has unknown flags')
         const [isTombstone, quotaOwner] = [(flags & TOMBSTONE) !== 0, flags & HAS_QUOTA_OWNER ? readUser() : undefined]
         const writer = flags & HAS_WRITER ? readUser() : undefined
+        const version = flags & HAS_VERSION ? from.integer() : undefined
         if (quotaOwner !== undefined) ensureValueUsage(state, stream, present(compacted, 'store'))
         const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
         ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
@@ -148,6 +151,7 @@ export const streamKeySections = {
           expiresMs,
           quotaOwner,
           writer,
+          version,
           value: index === 0 && !isTombstone ? into.values.take() : undefined,
         }
         if (compacted === undefined) present(unmigrated, 'compacted partition').push(rowOf(message, key))

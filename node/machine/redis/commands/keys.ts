@@ -164,10 +164,10 @@ function describeKind(
   kind: KeyKind,
 ): KeyDescription {
   if (kind === 'value') {
-    const { offset, index, position, expiresMs, value } = valueAt(state, name)!
+    const { offset, version = offset, index, position, expiresMs, value } = valueAt(state, name)!
     return {
       kind,
-      version: `value ${storeOf(state)!.id} ${offset}`,
+      version: `value ${storeOf(state)!.id} ${version}`,
       length: 0,
       ttlMs: Math.max(0, expiresMs - nowMs),
       ...(value === undefined ? { logRange: { index, position, count: 1 } } : { value }),

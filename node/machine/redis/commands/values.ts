@@ -42,6 +42,7 @@ export function writeValue(
   context: ApplyContext,
   name: string,
   row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs' | 'quotaOwner' | 'writer' | 'value'> | undefined,
+  version?: number,
 ): void {
   const store = storeOf(context.state)!
   const value = row && {
@@ -54,6 +55,7 @@ export function writeValue(
     quotaOwner: row.quotaOwner,
     writer: row.writer,
     value: row.value,
+    version,
   }
   putCompacted(context, store, store.partitions[0]!, name, value)
 }

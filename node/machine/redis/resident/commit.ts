@@ -71,7 +71,8 @@ export class Commit extends NetChange {
       // The transaction has created the key and deleted it again, so the store will never have it.
       if ((row ?? value ?? logged) === undefined) recordCreation(state, name)
       if (value !== undefined) {
-        putResident(context, name, value, expiresMs, this.ownerOf(draft))
+        const version = draft.keepsVersion ? (row!.version ?? row!.offset) : undefined
+        putResident(context, name, value, expiresMs, this.ownerOf(draft), version)
         const shadowed = objectAt(state, name)
         if (shadowed !== undefined) markSharedName(state, shadowed)
         if (typeof value === 'object') state.onReady?.(name)

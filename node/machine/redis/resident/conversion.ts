@@ -7,6 +7,7 @@ import { isIdText, readId } from '../../../../wire/redis/entry-id.ts'
 import type { KeyContent, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { Abort, ELEMENT_UNITS, Meter } from '../../../keyspace/base/meter.ts'
 import { emptyValue, type Values } from '../../../keyspace/values/value.ts'
+import { chosenBindings } from '../../commands/defaults.ts'
 import { invalid, precondition } from '../../commands/result.ts'
 import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
 import { deleteQueue, isIdleList } from '../../lifecycle/queues.ts'
@@ -162,6 +163,7 @@ function finish(
     value,
     expiresMs,
     isChanged: true,
+    keepsVersion: false,
     isOwned: true,
     measuredBytes: 0,
     wasList: value.type === 'list',
@@ -210,7 +212,7 @@ function useOfQueue(state: State, queue: Queue): string | undefined {
 
 /** Returns why the stream must not be converted. */
 function useOfStream(state: State, stream: Stream): string | undefined {
-  const { id, name, kind, partitions, retention } = stream
+  const { id, kind, partitions, retention } = stream
   const { hasResidentGroups } = state.rules
   if (
     stream.groups.size > 0 ||
@@ -225,9 +227,20 @@ function useOfStream(state: State, stream: Stream): string | undefined {
   )
   const isPlain = kind === 'plain' && partitions.length === 1 && stream.delayed + partitions[0]!.openSpans === 0
   if (stream.defaults?.protocol !== Protocol.redis || hasReader || !isPlain) return 'another protocol uses it'
-  const isBound = stream.bindings.size + state.exchanges.countTo(stream) > 0 || isStored(othersOf(state, name))
-  if (isBound || streamDeletionRejection(state, stream) !== undefined) return 'it has bindings'
+  const routing = routingOf(state, stream)
+  if (routing !== undefined) return hasResidentGroups ? routing : 'it has bindings'
   return stream.offload || stream.config !== '' || Object.values(retention).some(Number.isFinite)
     ? 'it has settings'
     : groupMoveProblem(stream)
+}
+
+/** Returns which messages would no longer be routed after a conversion. */
+function routingOf(state: State, stream: Stream): string | undefined {
+  const { name } = stream
+  if (chosenBindings(stream) + state.exchanges.countTo(stream) > 0) return 'it has bindings'
+  // Kafka's default binding is the only record of its producers, and of its consumers that commit no offsets.
+  if (stream.bindings.size > 0)
+    return `a Kafka client has used it; if no other protocol needs it any more, run 'meshmq stream unbind ${name} ${name}'`
+  if (isStored(othersOf(state, name))) return 'a queue or another stream is bound to its name, and gets its entries'
+  return streamDeletionRejection(state, stream) && 'it gets dead letters'
 }

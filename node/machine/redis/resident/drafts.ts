@@ -46,6 +46,8 @@ export interface Draft {
   /** The machine time at which the key expires, or infinity. */
   expiresMs: number
   isChanged: boolean
+  /** Whether only the groups of a stream have changed, which WATCH ignores. */
+  keepsVersion: boolean
   /** Whether `value` is this transaction's own copy, which it may change. */
   isOwned: boolean
   /** Whether the key was an in-memory list. If it is emptied, the next push must then not create a queue. */
@@ -172,6 +174,7 @@ export class Drafts {
       value,
       expiresMs: row?.expiresMs ?? (isLogged ? keyExpiresMs(object) : NEVER),
       isChanged: false,
+      keepsVersion: false,
       isOwned: false,
       wasList: typeof value === 'object' && value.type === 'list',
       isWritten: false,

@@ -127,6 +127,10 @@ export class TransactionKeyspace implements Keyspace {
     return this.#session.user
   }
 
+  get otherVoters(): number {
+    return this.#command!.otherVoters ?? 0
+  }
+
   get hasGroups(): boolean {
     return this.#state.rules.hasResidentGroups
   }
@@ -307,6 +311,7 @@ export class TransactionKeyspace implements Keyspace {
     if (draft.logged === 'list' || draft.logged === 'stream') throw new Interruption({ resident: draft.name })
     if (!draft.isChanged) this.meter.charge(this.#budget.rowUnits)
     draft.isChanged = true
+    draft.keepsVersion = false
   }
 
   /** A counter that is scrambled with the finalizer of MurmurHash3. */
@@ -380,10 +385,19 @@ export class TransactionKeyspace implements Keyspace {
     const draft = this.#draftOf(key)
     const present = this.#typed(draft, type)
     this.drafts.beginWrite(draft)
+    draft.keepsVersion = false
     if (present !== undefined && draft.isOwned) return present
     this.#replace(draft, present === undefined ? emptyValue(type) : present.clone())
     draft.isOwned = true
     return draft.value as Values[Type]
+  }
+
+  writeGroups(key: string): Values['stream'] {
+    const draft = this.#draftOf(key)
+    const keepsVersion = draft.isChanged ? draft.keepsVersion : draft.value !== undefined
+    const stream = this.write(key, 'stream')
+    draft.keepsVersion = keepsVersion
+    return stream
   }
 
   set(key: string, value: Value, expiryMs: number | 'kept'): void {

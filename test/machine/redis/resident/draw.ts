@@ -39,6 +39,7 @@ export function drawResident(
   const commands = Array.from({ length: random.oneOf(1, 1, 4) }, () => ({
     database: random.chance(0.9) ? 0 : 15,
     isResp3: random.chance(0.3),
+    otherVoters: machine.version >= 9 ? random.oneOf(0, 1, 4) : 0,
     args: rows[random.rowOf(rows, { command: 12, store: 0.5 })](),
   }))
   const contents = logged.flatMap((name) => (random.chance(0.8) ? drawPiece(random, machine, name).contents! : []))

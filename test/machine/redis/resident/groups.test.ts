@@ -2,7 +2,9 @@
 import { expect, it } from 'vitest'
 import { NO_ARRAY } from '../../../../node/keyspace/base/replies.ts'
 import { usageOf } from '../../../../node/machine/state/quotas.ts'
+import { Protocol, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
+import { restoredFrom } from '../../support/checkpoints.ts'
 import { call, multi, piece, script } from './commands.ts'
 import { residentScene } from './scene.ts'
 
@@ -150,4 +152,64 @@ it('If a transaction exceeds the quotas of several creators, its error names the
   }
   const additions = ['bob1', 'ann1'].map((group) => `XGROUP CREATECONSUMER ${S} ${group} b`)
   expect(scene.run(...additions)).toEqual(refused("'ann'"))
+})
+
+it.for<[passes: boolean, ...commands: string[]]>([
+  [true, read('b')],
+  [true, `XREADGROUP GROUP g a STREAMS ${S} 0`],
+  [true, `XACK ${S} g 1-1`],
+  [true, `XCLAIM ${S} g b 0 1-1`],
+  [true, `XAUTOCLAIM ${S} g b 0 0`],
+  [true, `XGROUP CREATE ${S} h 0`, `XGROUP SETID ${S} h $`, `XGROUP DELCONSUMER ${S} g a`, `XGROUP DESTROY ${S} g`],
+  [false, read('b'), `XADD ${S} * f v`],
+  [false, `XDEL ${S} 1-2`, read('b')],
+  [false, `XTRIM ${S} MAXLEN 0`],
+  [false, read('b'), `EXPIRE ${S} 100`],
+  [false, read('b'), `RENAME ${S} own.t`, `RENAME own.t ${S}`],
+  [false, `DEL ${S}`, `${CREATE} MKSTREAM`],
+])('As in Redis, only a change of groups passes a WATCH: %j', ([passes, ...commands]) => {
+  for (const transactions of [[commands], commands.map((each) => [each])]) {
+    const { run, machine } = residentScene()
+    run(...adds(3), CREATE)
+    run(read('a', 'COUNT 1 '))
+    const watched = machine.redis.describe(S).version
+    for (const each of transactions) run(...each)
+    for (const { redis } of [machine, restoredFrom(machine.checkpoint().chunks())])
+      expect(redis.describe(S).version === watched).toBe(passes)
+  }
+})
+
+it('A TTL that an operation sets fails a WATCH, also after a change of a group', () => {
+  const { run, send, machine } = residentScene()
+  run(...adds(1), CREATE)
+  run(read('a'))
+  const conditions = [{ name: S, version: machine.redis.describe(S).version }]
+  send({ operations: [{ type: 'expire', name: S, ttlMs: 9_000, when: [] }] })
+  expect(send({ ...multi('PING'), conditions })).toEqual({ unmet: 0 })
+})
+
+it.for<[string, (scene: ReturnType<typeof onDisk>) => unknown, string]>([
+  [
+    'a Kafka client',
+    ({ client }) => {
+      const defaults = { protocol: Protocol.kafka, names: STREAM_DEFAULTS }
+      client.control({ type: 'declareStream', stream: S, bind: [S], retention: {}, defaults, ifAbsent: true })
+    },
+    `a Kafka client has used it; if no other protocol needs it any more, run 'meshmq stream unbind ${S} ${S}'`,
+  ],
+  ['a binding', ({ client }) => client.control({ type: 'bindStream', stream: S, pattern: S }), 'it has bindings'],
+  [
+    'a queue on its topic',
+    ({ client, configure }) => [configure('q'), client.control({ type: 'bind', queue: 'q', pattern: 'own.#' })],
+    'a queue or another stream is bound to its name, and gets its entries',
+  ],
+  ['a source of dead letters', ({ configure }) => configure('q', { deadLetter: S }), 'it gets dead letters'],
+])('A conversion that %s prevents is refused with that cause, from version 9 on', ([, use, cause]) => {
+  const causes = [8, 9].map((version) => {
+    const scene = onDisk(1, version)
+    scene.apply({ type: 'deleteGroup', name: S, group: 'g' })
+    use(scene)
+    return (scene.send(piece(S)) as Error).message.split('must stay a stream: ')[1]
+  })
+  expect(causes).toEqual(['it has bindings', cause])
 })

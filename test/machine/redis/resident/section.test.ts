@@ -12,16 +12,24 @@ import { residentScene } from './scene.ts'
 const bytesOf = (transaction: RedisTransaction) => [...encodeSection([transaction]).subarray(2)]
 
 it('Any bytes are decoded as they were encoded, and no part of a transaction is valid', () => {
-  const commands = [{ database: 15, isResp3: true, args: ['', '\0\xff\x80', 'x'.repeat(127), 'x'.repeat(128)] }]
+  const commands = [
+    { database: 15, isResp3: true, otherVoters: 0, args: ['', '\0\xff\x80', 'x'.repeat(127), 'x'.repeat(128)] },
+  ]
   const { contents } = piece('\xfe', { database: 3, version: 'v', type: 'stream', from: 2 ** 28 - 1, items: ['a', ''] })
   const section = encodeSection([{ commands, contents, operations: [] }])
   expect(decodeSection(section)).toEqual([{ commands, contents }])
   for (let end = 3; end < section.length; end++) expect(decodeSection(section.subarray(0, end))).toBeUndefined()
 })
 
+it('A command carries the reply of WAIT from machine version 9 on', () => {
+  const commands = [{ database: 15, isResp3: true, otherVoters: 4, args: ['WAIT', '1', '0'] }]
+  const [old, current] = [8, 9].map((version) => residentScene(undefined, version))
+  expect(codeOf(old!.world.apply(old!.frameOf({ operations: [], commands })))).toBe('Validation')
+  expect(current!.send({ operations: [], commands })).toEqual([4])
+})
+
 it.for<[string, number[]]>([
   ['a command without a name', bytesOf(multi([]))],
-  ['a 17th database', bytesOf(multi('PING')).with(1, 32)],
   ['an unknown type of content', bytesOf(piece('k')).with(4, 4)],
   ['a number of five bytes', [0x80, 0x80, 0x80, 0x80, 0, 0, 0]],
   ['more strings than bytes', [1, 0, 0xff, 0xff, 0xff, 0x7f]],
