@@ -28,7 +28,3 @@ export function unknownCommand(args: Args): ErrorReply {
     `unknown command ${quoted(args[0])}: ${reasons.find(([commands]) => commands.test(name))?.[1] ?? OTHERS}`,
   )
 }
-
-export function unknownSubcommand(args: Args, known: readonly string[], advice = ''): ErrorReply {
-  return error(`unknown subcommand ${quoted(args[1])}. meshmq has ${word(args[0])} ${known.join(', ')}${advice}`)
-}

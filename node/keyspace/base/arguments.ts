@@ -1,7 +1,7 @@
 /** Reads the arguments of commands. Each function throws an error reply if its argument is invalid. */
 import { ID_MAX, ID_PART_MAX } from '../../../wire/redis/entry-id.ts'
 import { bytesOfLatin1 } from './bytes.ts'
-import { error, notAnInteger, quoted, syntaxError } from './errors.ts'
+import { error, notAnInteger, quoted, syntaxError, wrongArity } from './errors.ts'
 import type { ErrorReply } from './replies.ts'
 
 /** The name of the command, and its arguments. */
@@ -35,6 +35,21 @@ function textOf(arg: Argument | undefined): string {
  */
 export function hasArity(args: readonly Argument[], arity: number): boolean {
   return arity > 0 ? args.length === arity : args.length >= -arity
+}
+
+/** An arity counts the names of the command and the subcommand too, and a negative one is a minimum. */
+export function findSubcommand<Handler>(
+  table: ReadonlyMap<string, readonly [arity: number, handler: Handler]>,
+  args: readonly Argument[],
+  advice = '',
+): Handler {
+  const [command, row] = [word(args[0]), table.get(word(args[1]))]
+  if (row === undefined) {
+    const known = [...table.keys()].join(', ')
+    throw error(`unknown subcommand ${quotedArgument(args[1] ?? '')}. meshmq has ${command} ${known}${advice}`)
+  }
+  if (!hasArity(args, row[0])) throw wrongArity(`${command}|${word(args[1])}`)
+  return row[1]
 }
 
 export function required<Arg extends Argument>(arg: Arg | undefined): Arg {

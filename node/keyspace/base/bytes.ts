@@ -8,11 +8,6 @@ export function latin1Of(bytes: Uint8Array): string {
   return (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)).toString('latin1')
 }
 
-/** Returns the UTF-8 bytes of a text. */
-export function latin1OfText(text: string): string {
-  return Buffer.from(text).toString('latin1')
-}
-
 export function bytesOfLatin1(text: string): Buffer {
   return Buffer.from(text, 'latin1')
 }

@@ -9,6 +9,11 @@ type Arguments = readonly Argument[]
 /** XAUTOCLAIM inspects this many pending entries for each one that it may claim, as Redis does. */
 export const LOOKS_PER_CLAIM = 10
 
+/** RETRYCOUNT can set any count, so the next one is capped. */
+export function nextDeliveryCount({ deliveries }: { readonly deliveries: number }): number {
+  return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
+}
+
 /** The limit on returned entries is divided among the streams of a command. */
 export function shareOf(streams: number): number {
   return Math.floor(limits.returnedMessagesMax / streams)

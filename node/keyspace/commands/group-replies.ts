@@ -1,7 +1,7 @@
-/** The errors and descriptions of consumer groups, both for resident streams and for streams that are stored on disk. */
+/** The errors and descriptions of streams and their groups, both for resident streams and for streams that are stored on disk. */
 
 import { idText } from '../../../wire/redis/entry-id.ts'
-import type { GroupRow, PendingRow } from '../../../wire/redis/results.ts'
+import type { GroupRow, PendingRow, Results } from '../../../wire/redis/results.ts'
 import { type Argument, quotedArgument } from '../base/arguments.ts'
 import { error } from '../base/errors.ts'
 import { ErrorReply, mapOf, NO_ARRAY, type Reply } from '../base/replies.ts'
@@ -20,6 +20,23 @@ export function noKeyOrGroup(key: Argument, group: Argument, isRead = false): Er
 /** For the subcommands of XGROUP and XINFO. */
 export function noGroup([, , key, group]: readonly Argument[]): ErrorReply {
   return new ErrorReply(`NOGROUP No such consumer group ${quotedArgument(group!)} for key name ${quotedArgument(key!)}`)
+}
+
+/** The general fields of XINFO STREAM. Clients also expect the fields about Redis's radix tree, which are 0. */
+export function streamFields(
+  length: number,
+  { lastId, maxDeletedId, added }: Pick<Results['inspect'], 'lastId' | 'maxDeletedId' | 'added'>,
+  firstId = 0n,
+): Record<string, Reply> {
+  return {
+    length,
+    'radix-tree-keys': 0,
+    'radix-tree-nodes': 0,
+    'last-generated-id': idText(lastId),
+    'max-deleted-entry-id': idText(maxDeletedId),
+    'entries-added': added,
+    'recorded-first-entry-id': idText(firstId),
+  }
 }
 
 /** Converts the stored name of a group or consumer to the client's bytes. */

@@ -2,8 +2,8 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
-import { entryId, hasArity, quotedArgument, word } from '../base/arguments.ts'
-import { error, groupExists, wrongArity } from '../base/errors.ts'
+import { entryId, findSubcommand } from '../base/arguments.ts'
+import { groupExists } from '../base/errors.ts'
 import { Abort, COMMAND_UNITS_MAX, ELEMENT_UNITS, STEP_UNITS } from '../base/meter.ts'
 import { nameOfKey } from '../base/names.ts'
 import { Aggregate, NO_ARRAY, OK, type Reply } from '../base/replies.ts'
@@ -14,6 +14,7 @@ import type { StreamValue } from '../values/value.ts'
 import {
   groupReadId,
   LOOKS_PER_CLAIM,
+  nextDeliveryCount,
   positionOptions,
   shareOf,
   xautoclaimOptions,
@@ -169,15 +170,7 @@ const subcommands = new Map<string, readonly [arity: number, run: Run]>([
   ['DELCONSUMER', [5, deleteConsumer]],
 ])
 
-function xgroup(keyspace: Keyspace, args: Strings, isResp3: boolean): Reply {
-  const [arity, run] = subcommands.get(word(args[1])) ?? []
-  if (arity === undefined)
-    throw error(
-      `unknown subcommand ${quotedArgument(args[1]!)}. meshmq has XGROUP ${[...subcommands.keys()].join(', ')}`,
-    )
-  if (!hasArity(args, arity)) throw wrongArity(`xgroup|${word(args[1])}`)
-  return run!(keyspace, args, isResp3)
-}
+const xgroup: Run = (keyspace, args, isResp3) => findSubcommand(subcommands, args)(keyspace, args, isResp3)
 
 /** Hands entries to a consumer. Their size is bounded, so that a read without COUNT fits into its budget of work. */
 class Delivery {
@@ -224,10 +217,6 @@ class Delivery {
     this.#bytes += bytes + STEP_UNITS * fields.length
     return [idText(id), fields]
   }
-}
-
-function nextDeliveryCount({ deliveries }: Pick<PendingEntry, 'deliveries'>): number {
-  return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
 }
 
 function readNew(keyspace: Keyspace, delivery: Delivery, found: FoundGroup, most: number, holds: boolean): Reply[] {

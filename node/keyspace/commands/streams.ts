@@ -10,6 +10,7 @@ import type { StreamValue } from '../values/value.ts'
 import { noSuchKey } from './collections.ts'
 import { describeConsumers, describeGroups, describeGroupsInFull, xpending } from './group-info.ts'
 import { fullInfoCount } from './group-options.ts'
+import { streamFields } from './group-replies.ts'
 import { countMissed, requireGroups, withGroups } from './groups.ts'
 import { CONFIGURE, ifValid, inFamily, reading, type Strings, writing } from './rows.ts'
 import {
@@ -165,19 +166,10 @@ function info(keyspace: Keyspace, args: Strings): Reply {
   return subcommand === 'GROUPS' ? describeGroups(keyspace, stream) : describeConsumers(keyspace, stream, args)
 }
 
-/** Clients also expect the fields about Redis's radix tree, which are reported as 0. */
 function describe(keyspace: Keyspace, stream: StreamValue, args: Strings): Reply {
   const { meter } = keyspace
   meter.charge(10 * ELEMENT_UNITS)
-  const general = {
-    length: stream.size,
-    'radix-tree-keys': 0,
-    'radix-tree-nodes': 0,
-    'last-generated-id': idText(stream.lastId),
-    'max-deleted-entry-id': idText(stream.maxDeletedId),
-    'entries-added': stream.added,
-    'recorded-first-entry-id': idText(stream.slice(0, Math.min(1, stream.size))[0]?.id ?? 0n),
-  }
+  const general = streamFields(stream.size, stream, stream.slice(0, Math.min(1, stream.size))[0]?.id)
   const atEnd = (isLast: boolean) => entries(meter, stream, 0n, ID_MAX, 1, isLast)[0] ?? null
   if (args.length === 3)
     return mapOf({ ...general, groups: stream.groups.size, 'first-entry': atEnd(false), 'last-entry': atEnd(true) })

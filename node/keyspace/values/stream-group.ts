@@ -1,6 +1,6 @@
 /** A consumer group of a stream in memory (ADR 73). Names are Latin-1, and times are machine time. */
 import { idText, readId } from '../../../wire/redis/entry-id.ts'
-import { bytesOfLatin1, latin1OfText } from '../base/bytes.ts'
+import { bytesOfLatin1, latin1Of } from '../base/bytes.ts'
 import { detached, type Item } from './collection.ts'
 import { ascending, RankedTree } from './ranked-tree.ts'
 
@@ -46,7 +46,7 @@ export class StreamGroup {
   readonly #consumers: RankedTree<string, Consumer>
   readonly #pending: RankedTree<bigint, PendingEntry>
   readonly #pendingByConsumer: RankedTree<PendingEntry>
-  #consumerNameBytes = 0
+  #consumerNameBytes: number
 
   constructor(name: string, creator: string, original?: StreamGroup) {
     this.name = original ? name : detached(name)
@@ -54,6 +54,7 @@ export class StreamGroup {
     this.#consumers = original ? original.#consumers.clone() : RankedTree.orderedBy(ascending)
     this.#pending = original ? original.#pending.clone() : RankedTree.orderedBy(ascending)
     this.#pendingByConsumer = original ? original.#pendingByConsumer.clone() : RankedTree.orderedBy(byConsumerAndId)
+    this.#consumerNameBytes = original ? original.#consumerNameBytes : 0
   }
 
   get consumerCount(): number {
@@ -81,12 +82,7 @@ export class StreamGroup {
   }
 
   clone(): StreamGroup {
-    const copy = new StreamGroup(this.name, this.creator, this)
-    copy.lastId = this.lastId
-    copy.read = this.read
-    copy.missed = this.missed
-    copy.#consumerNameBytes = this.#consumerNameBytes
-    return copy
+    return Object.assign(new StreamGroup(this.name, this.creator, this), this)
   }
 
   consumer(name: string): Consumer | undefined {
@@ -156,7 +152,7 @@ export class StreamGroup {
 
   /** Serializes the group as records that begin with their tags. The last one is `end`. */
   *items(): Iterable<Item> {
-    yield* ['group', this.name, latin1OfText(this.creator)]
+    yield* ['group', this.name, latin1Of(Buffer.from(this.creator))]
     for (const [name, { seenMs, activeMs }] of this.#consumers.entries()) yield* ['consumer', name, seenMs, activeMs]
     for (const [id, { consumer, deliveredMs, deliveries }] of this.#pending.entries())
       yield* ['pending', idText(id), consumer, deliveredMs, deliveries]

@@ -6,7 +6,7 @@ import { succeeded } from '../../../keyspace/base/errors.ts'
 import { bytesOfName, labelOf } from '../../../keyspace/base/names.ts'
 import { mapOf, type Reply } from '../../../keyspace/base/replies.ts'
 import { fullInfoCount, xpendingOptions } from '../../../keyspace/commands/group-options.ts'
-import { GroupReplies, noGroup } from '../../../keyspace/commands/group-replies.ts'
+import { GroupReplies, noGroup, streamFields } from '../../../keyspace/commands/group-replies.ts'
 import type { Answer, Commands, Plan } from '../command.ts'
 import { missing } from './groups.ts'
 import { planRange, replyOfEntry } from './stream-reads.ts'
@@ -37,25 +37,11 @@ function pending(plan: Plan, args: Args): Answer {
 }
 
 /**
- * Returns the general fields of XINFO STREAM. Clients also expect the fields about Redis's radix tree, which are 0.
- *
  * The reported last id is the higher of `lastEntryId` and the state machine's `lastId`. `lastId` can be too low,
  * because it ignores sealed messages that Kafka transactions wrote before machine version 6.
  */
-function streamFields(
-  { length, lastId, maxDeletedId, added }: Results['inspect'],
-  firstId = 0n,
-  lastEntryId = 0n,
-): Record<string, Reply> {
-  return {
-    length,
-    'radix-tree-keys': 0,
-    'radix-tree-nodes': 0,
-    'last-generated-id': idText(lastId > lastEntryId ? lastId : lastEntryId),
-    'max-deleted-entry-id': idText(maxDeletedId),
-    'entries-added': added,
-    'recorded-first-entry-id': idText(firstId),
-  }
+function generalFields(info: Results['inspect'], firstId = 0n, lastEntryId = 0n): Record<string, Reply> {
+  return streamFields(info.length, { ...info, lastId: info.lastId > lastEntryId ? info.lastId : lastEntryId }, firstId)
 }
 
 function stream(plan: Plan, args: Args): Answer {
@@ -67,7 +53,7 @@ function stream(plan: Plan, args: Args): Answer {
     const info = succeeded(result())
     const [[first], [last]] = [(await ends[0]!()).entries, (await ends[1]!()).entries]
     return mapOf({
-      ...streamFields(info, first?.id, last?.id),
+      ...generalFields(info, first?.id, last?.id),
       groups: info.groupCount,
       'first-entry': first === undefined ? null : replyOfEntry(first),
       'last-entry': last === undefined ? null : replyOfEntry(last),
@@ -86,7 +72,7 @@ function fullStream(plan: Plan, args: Args): Answer {
     const { entries } = await read()
     const [last] = (await readLast()).entries
     const groups = replies.fullGroups(groupsIn(info), Date.now())
-    return mapOf({ ...streamFields(info, entries[0]?.id, last?.id), entries: entries.map(replyOfEntry), groups })
+    return mapOf({ ...generalFields(info, entries[0]?.id, last?.id), entries: entries.map(replyOfEntry), groups })
   }
 }
 

@@ -6,14 +6,14 @@
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
-import { LOOKS_PER_CLAIM } from '../../../keyspace/commands/group-options.ts'
+import { LOOKS_PER_CLAIM, nextDeliveryCount } from '../../../keyspace/commands/group-options.ts'
 import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
 import { protectionRejection } from '../../state/protection.ts'
 import { roomInQuota } from '../../state/quotas.ts'
 import type { Stream } from '../../state/state.ts'
 import { recordProgress } from '../counters.ts'
 import { keyStateOf } from '../rules/key-names.ts'
-import { type PendingEntry, type RedisConsumer, RedisGroup } from '../state/group.ts'
+import { type RedisConsumer, RedisGroup } from '../state/group.ts'
 import { groupsOf, groupTotalsOf } from '../state/redis.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, rejected, streamAt, type WriteScope } from './keys.ts'
@@ -147,10 +147,6 @@ export const xreadgroupPending = onGroup<'retake'>((scope, { group, entries }, {
 /** Whether the stream entry exists: it was not deleted, and no operator has accepted its loss from the bucket. */
 function exists({ loaded }: GroupScope, entries: Entries, offset: number): boolean {
   return entries.exists(offset) && loaded?.isLost(entries, offset) !== true
-}
-
-function nextDeliveryCount({ deliveries }: PendingEntry): number {
-  return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
 }
 
 export const xack = onGroup<'acknowledge'>(({ context, session }, { group }, { ids }) => {
