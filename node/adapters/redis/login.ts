@@ -77,6 +77,10 @@ export class ConnectionLogin {
     return this.#raw
   }
 
+  get user(): User | undefined {
+    return this.#user
+  }
+
   /** Identifies the login's credentials. Logins with the same id have the same permissions and are revoked together. */
   get credentialsId(): string {
     return this.#credentialsId

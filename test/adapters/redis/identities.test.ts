@@ -99,6 +99,29 @@ describe('A token of a provider', () => {
     expect(await popped).toBe('Connection is closed.')
   })
 
+  it('ends the connections of the sentinel port too, unless they are renewed', async () => {
+    const { provider, mesh, admin, revokeFirst } = await withProvider()
+    const secret = 'a-token-of-billing'
+    await admin.setUser('billing', { tokens: { old: secret } })
+    const open = async (...logins: string[][]) => {
+      const sentinel = redisAt(mesh, 'n1', { ...QUIET, port: mesh.node('n1').adapterPorts.redisSentinel! })
+      const ended = once(sentinel, 'end')
+      for (const login of logins) await sentinel.call('AUTH', ...login)
+      return { sentinel, ended }
+    }
+    const [trusted, owner] = [await open([provider.token()]), await open(['billing', secret])]
+    const [other, anonymous] = [await open([provider.token({ sub: 'bob' })]), await open()]
+    const short = [provider.token({ sub: 'renewed' }, { seconds: -27 })]
+    const [renewed, expiring] = [await open(short, [provider.token({ sub: 'renewed' })]), await open(short)]
+    await expiring.sentinel.subscribe('+switch-master')
+    expect(await errorOf(trusted.sentinel.auth('wrong'))).toMatch(/^WRONGPASS/)
+    await expiring.ended
+    await Promise.all([trusted.ended, revokeFirst()])
+    await Promise.all([owner.ended, admin.setUser('billing', { tokens: { old: null } })])
+    await Promise.all([other.ended, admin.removeUser('other')])
+    for (const { sentinel } of [renewed, anonymous]) expect(await sentinel.ping()).toBe('PONG')
+  })
+
   it('does not lose the elements of a pop that commits after the expiry', async () => {
     const { provider, mesh, root: first } = await withProvider(3)
     first.disconnect()

@@ -12,6 +12,7 @@ import { type Instance, SENTINEL_PROTOCOL, Topology } from './topology.ts'
 
 /** How often the node looks for a change of the master, milliseconds. */
 const POLL_MS = 100
+const LOGIN_CHECK_MS = 1_000
 const LOG_INTERVAL_MS = 10_000
 
 export function createHandler(host: AdapterHost<RedisSentinelOptions>): ProtocolHandler {
@@ -51,11 +52,16 @@ export function createHandler(host: AdapterHost<RedisSentinelOptions>): Protocol
     isDown = master === undefined
   }
 
+  function checkLogins(): void {
+    for (const connection of connections) connection.checkLogin()
+  }
+
   return {
     start(address): void {
       const advertised = options.advertise ?? formatHostPort(address)
       stop.signal.addEventListener('abort', keepAdvertised(host, SENTINEL_PROTOCOL, advertised))
       stop.signal.addEventListener('abort', every(systemClock, POLL_MS, publishChanges))
+      stop.signal.addEventListener('abort', every(systemClock, LOGIN_CHECK_MS, checkLogins))
     },
     serve(socket): void {
       const connection = new SentinelConnection(socket, services, ++lastId)

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import { MeshError } from '../../../../wire/errors.ts'
+import type { User } from '../../../auth/access.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'
 import { error } from '../../../keyspace/base/errors.ts'
@@ -29,6 +30,7 @@ export class SentinelConnection implements SentinelClient {
   name: Buffer | undefined
   readonly #socket: Socket
   readonly #frames: FramedSocket<[Args], RequestReader, ReplyWriter>
+  #user: User | undefined
   #isClosing = false
 
   constructor(socket: Socket, services: SentinelServices, id: number) {
@@ -59,10 +61,23 @@ export class SentinelConnection implements SentinelClient {
     this.#isClosing = true
   }
 
-  /** Checks the credentials as the Redis port does. The session is closed at once, since no command needs it. */
+  /**
+   * Checks the credentials as the Redis port does. The session is closed at once: it would count toward the user's quota,
+   * and end without a leader, when subscribers wait for the next master.
+   */
   async authenticate(user: string | undefined, password: string): Promise<void> {
     const login = new ConnectionLogin(this.services.host, this.#socket, () => this.quit())
-    await login.authenticate(user, password, 'sentinel').finally(() => void login.dispose())
+    try {
+      await login.authenticate(user, password, 'sentinel')
+      this.#user = login.user
+    } finally {
+      void login.dispose()
+    }
+  }
+
+  /** Closes the connection if its last login has expired or was revoked. */
+  checkLogin(): void {
+    if (this.#user !== undefined && !this.services.host.access.isCurrent(this.#user)) this.#frames.terminate()
   }
 
   publish(channel: string, text: string): void {
