@@ -393,7 +393,7 @@ export class Node {
     const origins = new OriginGuard(this.config)
     return {
       publish: (...message) => this.#httpPublisher.publish(...message),
-      accepts: (origin) => origins.accepts(origin),
+      accepts: (...page) => origins.accepts(...page),
       countRefused: (code) => this.#core.gateway.traffic.countRefused(code, 1),
     }
   }

@@ -40,7 +40,7 @@ export interface MessagePublisher {
     user: User,
   ): Promise<{ readonly id: string }>
   /** Whether pages of this origin may connect. */
-  accepts(origin: string): boolean
+  accepts(origin: string, host: string | undefined, hasIdentity: boolean): boolean
   /** Counts a message that was rejected before it was sent to the cluster. */
   countRefused(code: ErrorCode): void
 }
@@ -71,8 +71,8 @@ export async function publishMessage(
 ): Promise<void> {
   let isSent = false
   try {
-    const { origin } = request.headers
-    if (origin !== undefined && !publisher.accepts(origin)) {
+    const { origin, host } = request.headers
+    if (origin !== undefined && !publisher.accepts(origin, host, user.identity !== undefined)) {
       throw new MeshError('Unauthorized', 'web pages of this origin may not publish')
     }
     const topic = readTopic(path.slice(PATH.length))

@@ -51,8 +51,9 @@ export class ClientListener implements Listener {
     if (origin !== undefined && !this.#origins.accepts(origin, host)) return refuseUpgrade(socket, '403 Forbidden')
     if (this.#gateway.connections >= connectionsMax) return refuseUpgrade(socket, '503 Service Unavailable')
     if (!(socket instanceof NetSocket)) return refuseUpgrade(socket, '400 Bad Request')
-    // A proxy for single sign-on adds the token whichever page asks, so it may count only after the check of the origin.
-    const { token } = credentialsOf(request)
+    // A proxy for single sign-on adds the token whichever page asks, so other pages on loopback must bring their own.
+    const token =
+      origin === undefined || this.#origins.isOwnOrListed(origin, host) ? credentialsOf(request).token : undefined
     this.#server.handleUpgrade(request, socket, head, (accepted) => {
       const frames = new WebFrameSocket(accepted, socket, true)
       frames.limitFirstFrame()

@@ -23,17 +23,22 @@ export class OriginGuard {
     this.#refused = new RefusedOrigins(logger, () => performance.now())
   }
 
-  /** `host` is the request's `Host` header. Rejected origins are logged. */
-  accepts(origin: string, host?: string): boolean {
-    if (this.#allowed.includes(origin)) return true
-    const url = URL.canParse(origin) ? new URL(origin) : undefined
-    if (url !== undefined && (isLoopbackHost(url.hostname) || this.#isOwn(url, host))) return true
+  /**
+   * `host` is the request's `Host` header. Rejected origins are logged. A proxy for single sign-on adds a provider's token
+   * whichever page asks, so with `hasIdentity` other pages on loopback are rejected too.
+   */
+  accepts(origin: string, host?: string, hasIdentity = false): boolean {
+    if (this.isOwnOrListed(origin, host)) return true
+    if (!hasIdentity && URL.canParse(origin) && isLoopbackHost(new URL(origin).hostname)) return true
     this.#refused.add(origin)
     return false
   }
 
-  #isOwn({ host, hostname }: URL, requestHost: string | undefined): boolean {
+  isOwnOrListed(origin: string, requestHost: string | undefined): boolean {
+    if (this.#allowed.includes(origin)) return true
+    if (!URL.canParse(origin)) return false
+    const { host, hostname } = new URL(origin)
     const isAddress = isIP(hostname.replace(/^\[(.*)\]$/, '$1')) !== 0
-    return host === requestHost && (isAddress || hostname === this.#ownHost)
+    return host === requestHost && (isAddress || isLoopbackHost(hostname) || hostname === this.#ownHost)
   }
 }

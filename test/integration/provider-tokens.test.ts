@@ -3,6 +3,9 @@ import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { connect as connectAmqp } from 'amqplib'
 import { expect, it } from 'vitest'
+import { WebSocket } from 'ws'
+import type { OpenSocket } from '../../client/connection/socket.ts'
+import { connectWith } from '../../client/index.ts'
 import { fetchAdmin } from '../../node/cli/connect/admin-client.ts'
 import { callerOf } from '../../node/cli/connect/connect.ts'
 import { runCli } from '../cli/run-cli.ts'
@@ -11,6 +14,7 @@ import { eventually } from '../support/eventually.ts'
 import { IdentityProvider, newKey } from '../support/identity-provider.ts'
 import { LoopbackMesh } from './mesh.ts'
 
+const LISTED = 'http://localhost:4180'
 const rights = { queues: ['billing.#'], publish: ['billing.#'] }
 
 async function start({ count = 1, isDown = false } = {}) {
@@ -20,7 +24,7 @@ async function start({ count = 1, isDown = false } = {}) {
   const warn = (message: string, fields: object = {}) => void (message === 'audit' && audit.push(fields))
   const logger = { debug() {}, info() {}, warn, error() {} }
   const options = { tokens: ['master'], issuers: provider.issuers, logger, amqp: { listen: '127.0.0.1:0' } }
-  const mesh = closeAfterTest(await LoopbackMesh.start(options, count))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...options, origins: [LISTED] }, count))
   const root = await mesh.client('n1', { token: 'master', logger: false })
   await root.admin.setUser('billing', { rights, trust: { 'corp:sub=ann': true } })
   await root.queue('billing.jobs').declare()
@@ -50,6 +54,30 @@ it('logs in over HTTP, the management API and an adapter, with the permissions o
   const connection = await connectAmqp({ hostname: '127.0.0.1', port, username: 'billing', password: token })
   expect(await (await connection.createChannel()).checkQueue('billing.jobs')).toMatchObject({ messageCount: 0 })
   await connection.close()
+})
+
+it("takes the token of a proxy only for the node's own pages and listed ones", async () => {
+  const { provider, mesh } = await start()
+  const host = `127.0.0.1:${mesh.node('n1').port}`
+  const outcomes = async (origin: string, token = provider.token()) => {
+    const headers = { origin, authorization: `Bearer ${token}` }
+    const statusOf = async (path: string, method = 'GET') =>
+      (await fetch(`http://${host}${path}`, { method, headers })).ok
+    const withHeaders: OpenSocket = (url, { onOpen, onFrame, onClose }) =>
+      new WebSocket(`${url}/client`, { headers })
+        .on('open', onOpen)
+        .on('message', onFrame)
+        .on('close', () => onClose('closed'))
+    const login = await connectWith(withHeaders, { servers: `ws://${host}`, logger: false, reconnect: false }).then(
+      (client) => client.close().then(() => true),
+      (error) => error.code,
+    )
+    return [login, await statusOf('/api/whoami'), await statusOf('/publish/billing.notes', 'POST')]
+  }
+  expect(await outcomes(LISTED)).toEqual([true, true, true])
+  expect(await outcomes(`http://${host}`)).toEqual([true, true, true])
+  expect(await outcomes('http://127.0.0.1:3000')).toEqual(['Unauthorized', false, false])
+  expect(await outcomes('http://127.0.0.1:3000', 'master')).toEqual(['Unauthorized', true, true])
 })
 
 it('shows the identity in the audit log and the list of connections, and gives it no password', async () => {

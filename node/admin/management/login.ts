@@ -14,8 +14,8 @@ export async function logIn(
   request: IncomingMessage,
 ): Promise<{ readonly user: User; readonly credentials: Credentials }> {
   const { access, report, source } = node
-  checkOrigin(node, request)
   const given = credentialsOf(request)
+  checkOrigin(node, request, given)
   const { token, user, password = '', identity } = given
   if ((token ?? user ?? identity) === undefined) throw notAuthenticated()
   const address = request.socket.remoteAddress
@@ -41,9 +41,13 @@ export async function logIn(
  * while authentication is off, the `Host` header must also be an allowed origin. Host names without a dot are exempt,
  * since they cannot be public domains.
  */
-function checkOrigin({ access, source: { origins } }: ManagedNode, { headers }: IncomingMessage): void {
+function checkOrigin(
+  { access, source: { origins } }: ManagedNode,
+  { headers }: IncomingMessage,
+  given: Credentials,
+): void {
   const { origin, host = '' } = headers
-  if (origin !== undefined && !origins.accepts(origin, host)) {
+  if (origin !== undefined && !origins.accepts(origin, host, access.claimsIdentity(given))) {
     throw forbidden('web pages of this origin may not use the management API')
   }
   if (access.isOpen && host.includes('.') && !origins.accepts(`http://${host}`, host)) {

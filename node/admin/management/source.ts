@@ -22,7 +22,7 @@ export interface ManagementSource {
   readonly logger: Logger
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
-  readonly origins: { accepts(origin: string, host?: string): boolean }
+  readonly origins: { accepts(origin: string, host: string, hasIdentity?: boolean): boolean }
   readonly hasTls: boolean
   /**
    * Converts a user name with a password or token to credentials, as the adapters do. Throws MeshError `Unauthorized`.
