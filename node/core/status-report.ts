@@ -134,8 +134,13 @@ export class StatusReporter implements AdminSource, StatusReport {
    * would meet the same problem on the other nodes, or would have no ready node left.
    */
   #warnings(): string[] {
-    const { checkpointing, replica, space } = this.#options
+    const { checkpointing, config, replica, space } = this.#options
     const warnings = [...(this.#options.certificate?.warnings() ?? []), ...this.#options.issuers.warnings()]
+    const known = issuersOf(config)
+    const unknown = replica.machine.users.trustedIssuers().find((issuer) => !known.includes(issuer))
+    if (unknown !== undefined) {
+      warnings.push(`trust rules name the issuer ${unknown}, which this node does not know: such logins fail here`)
+    }
     const { missingBodiesLong } = checkpointing.status
     if (replica.driver.status().doubt !== 0) {
       warnings.push(
@@ -208,7 +213,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const raft = replica.driver.status()
     const clusterId = replica.membership?.clusterId
     const { installing, missingBodies } = checkpointing.status
-    const issuers = [...Object.keys(config.issuers), ...(config.tls?.clientCa ? [CERTIFICATE_ISSUER] : [])]
+    const issuers = issuersOf(config)
     return {
       node: boot.node,
       version: this.#version,
@@ -463,4 +468,8 @@ function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMe
     redis: machine.redisUsage(),
     quotas: machine.users.quotas(),
   }
+}
+
+function issuersOf({ issuers, tls }: NodeConfig): string[] {
+  return [...Object.keys(issuers), ...(tls?.clientCa ? [CERTIFICATE_ISSUER] : [])]
 }

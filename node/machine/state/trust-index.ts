@@ -33,6 +33,11 @@ export class TrustIndex {
     return this.#chars
   }
 
+  /** The issuers that the rules name, in no fixed order. */
+  get issuers(): string[] {
+    return [...this.#issuers.keys()]
+  }
+
   /** Adds a valid rule. */
   add(user: string, rule: string): TrustEntry {
     const { issuer, conditions } = parseRule(rule) as TrustRule

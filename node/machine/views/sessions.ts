@@ -71,6 +71,7 @@ export class UsersView extends View {
   readonly withAccessKey = this.query(({ users }, id: string) => users.accessKeys.get(id))
   /** All trust rules that match the identity, sorted by user and then by rule. */
   readonly trusting = this.query(({ users }, identity: Identity) => users.trust.matching(identity))
+  readonly trustedIssuers = this.query(({ users }) => users.trust.issuers.sort())
   readonly isStreamOrGroup = this.query((state, name: string) => state.isStreamOrGroup(name))
   readonly sourceOf = this.query((state, name: string) => state.sourceOf(name))
   readonly deniedFeed = this.query((state, user: Permissions, queue: string) => state.deniedFeed(user, queue))
