@@ -181,7 +181,8 @@ export class Access {
   async authenticate(credentials: Credentials, address = ''): Promise<User> {
     const known = this.authenticateSync(credentials)
     if (known !== undefined) return known
-    if (this.claimsIdentity(credentials)) return this.#authenticateIdentity(credentials, address)
+    const identity = await this.#identityOf(credentials, address)
+    if (identity !== undefined) return this.#userTrusting(identity, credentials.user, address)
     const { user: name = '', password } = credentials
     if (password === undefined) throw this.rejectLogin(credentials, address)
     // Check against a dummy hash if the user has no password or is unknown, so that timing does not reveal who exists.
@@ -200,20 +201,21 @@ export class Access {
   }
 
   /** Unless the signature is right, only the log gets the reason for a refusal. */
-  async #authenticateIdentity(credentials: Credentials, address: string): Promise<User> {
+  async #identityOf(credentials: Credentials, address: string): Promise<VerifiedIdentity | undefined> {
     const token = (credentials.password ?? credentials.token)?.trim()
+    if (token === undefined) return credentials.identity
     const source = credentials.isRenewal ? `renewals from ${address}` : address
-    const identity =
-      token === undefined
-        ? credentials.identity!
-        : await this.#options.issuers!.verify(token, source).catch((error: unknown) => {
-            throw error instanceof InvalidToken ? this.rejectLogin({ token }, address, error.message) : error
-          })
+    return await this.#options.issuers?.verify(token, source).catch((error: unknown) => {
+      throw error instanceof InvalidToken ? this.rejectLogin({ token }, address, error.message) : error
+    })
+  }
+
+  #userTrusting(identity: VerifiedIdentity, named: string | undefined, address: string): User {
     const kind = identity.issuer === CERTIFICATE_ISSUER ? 'certificate' : 'token'
     const reject = (detail: string) => {
       this.#failed++
       const reason = { identity: describeIdentity(identity), detail }
-      this.#failureLog?.add(loggedName(credentials.user), address || undefined, kind, reason)
+      this.#failureLog?.add(loggedName(named), address || undefined, kind, reason)
       return new MeshError('Unauthorized', detail)
     }
     const deadlineMs = deadlineOf(identity)
@@ -221,7 +223,7 @@ export class Access {
     const matches = this.#users.trusting(identity)
     const names = [...new Set(matches.map(({ user }) => user))]
     if (names.length === 0) throw reject(`no user trusts this ${kind}`)
-    const chosen = names.length === 1 ? matches[0] : matches.find(({ user }) => user === credentials.user)
+    const chosen = names.length === 1 ? matches[0] : matches.find(({ user }) => user === named)
     if (chosen !== undefined) return { name: chosen.user, kind: 'user', proof: chosen.rule, identity, deadlineMs }
     throw reject(`several users trust this ${kind}, so name one of them: ${names.slice(0, NAMED_USERS_MAX).join(', ')}`)
   }

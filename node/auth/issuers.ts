@@ -83,13 +83,15 @@ export class Issuers {
   }
 
   /**
-   * Resolves with the token's identity, even if it has expired: the caller checks its deadline. Rejects with
-   * InvalidToken, or with MeshError NoQuorum or Overloaded if the token cannot be checked now. Tokens wait in one queue
-   * for each `source`, and the queues take turns.
+   * Resolves with the token's identity, even if it has expired: the caller checks its deadline. Resolves with undefined
+   * unless `handles`. Rejects with InvalidToken, or with MeshError NoQuorum or Overloaded if the token cannot be checked
+   * now. Tokens wait in one queue for each `source`, and the queues take turns.
    */
-  async verify(token: string, source: string): Promise<VerifiedIdentity> {
+  async verify(token: string, source: string): Promise<VerifiedIdentity | undefined> {
+    if (this.#issuers.size === 0) return undefined
     if (token.length > TOKEN_CHARS_MAX) throw new InvalidToken(`the token has more than ${TOKEN_CHARS_MAX} characters`)
-    const issuer = this.#issuers.get(issuerOf(token))!
+    const issuer = this.#issuers.get(issuerOf(token))
+    if (issuer === undefined) return undefined
     try {
       const keys = await issuer.forToken(headerOf(token))
       const id = digestToken(token)

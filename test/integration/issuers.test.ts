@@ -83,9 +83,10 @@ describe('a token', () => {
   })
 
   it('is left to the other checks if it is malformed or of another issuer', async () => {
-    const { provider, issuers } = await started()
+    const { provider, issuers, verify } = await started()
     const foreign = provider.token({ iss: `${provider.url}/` })
-    for (const text of ['', 'a.b.c', '..', 'e30.bnVsbA.', foreign]) expect(issuers.handles(text)).toBe(false)
+    for (const text of ['', 'a.b.c', '..', 'e30.bnVsbA.', foreign])
+      expect([issuers.handles(text), await verify(text)]).toEqual([false, undefined])
     expect(issuers.whyUnknown(foreign)).toContain(`${provider.url}/`)
   })
 })

@@ -1,5 +1,5 @@
 /**
- * Finds the trust rules that match an identity, without visiting the rules of all users. Each rule is filed under one
+ * Finds the trust rules that match an identity, without visiting the rules of all users. Each rule is indexed under one
  * of its conditions. Which one depends on the order of insertion, so it is not part of the state and affects no result.
  */
 
@@ -10,7 +10,7 @@ export interface TrustMatch {
   readonly rule: string
 }
 
-/** A rule, with the issuer, claim and value under which it is filed. */
+/** A rule, with the issuer, claim and value under which it is indexed. */
 export interface TrustEntry extends TrustMatch {
   readonly issuer: string
   readonly claim: string
