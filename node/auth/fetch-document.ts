@@ -20,10 +20,12 @@ export const fetchDocument: FetchDocument = async (url, issuer, signal) => {
   )
   const token = tokenFile !== undefined && isConfigured ? await read(tokenFile) : undefined
   const request = (protocol === 'https:' ? tlsGet : plainGet)(url, {
-    agent: false,
+    // The global agent may use an egress proxy (NODE_USE_ENV_PROXY). A plain address is on loopback, and must not.
+    ...(protocol === 'http:' && { agent: false }),
     signal,
     headers: {
       Accept: 'application/json, application/jwk-set+json',
+      Connection: 'close',
       'User-Agent': 'meshmq',
       ...(token && { Authorization: `Bearer ${token}` }),
     },

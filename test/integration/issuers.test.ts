@@ -1,10 +1,10 @@
 /** The verification of providers' tokens and the cache of their keys, against a provider on loopback, in virtual time. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
-import { createServer } from 'node:https'
+import { createServer, globalAgent } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { fetchDocument } from '../../node/auth/fetch-document.ts'
 import { InvalidToken, Issuers, TOKEN_CHARS_MAX } from '../../node/auth/issuers.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
@@ -201,7 +201,7 @@ describe('a provider', () => {
     expect([...sent(provider), ...sent(other)]).toEqual(['Bearer first', 'Bearer second', undefined, undefined])
   })
 
-  it('with a private CA needs caFile, and with jwksUrl there is no discovery', async () => {
+  it('with a private CA needs caFile, is reached through the global agent, and with jwksUrl there is no discovery', async () => {
     const provider = await IdentityProvider.start()
     const { cert, key, ca } = await authority.sign()
     const keys = json(provider.document(`${provider.url}/keys`))
@@ -210,7 +210,11 @@ describe('a provider', () => {
     onTestFinished(() => void server.close())
     const jwksUrl = `https://127.0.0.1:${(server.address() as AddressInfo).port}/keys`
     await expect(open(provider, { jwksUrl }).verify(provider.token())).rejects.toMatchObject(unavailable)
+    // Node.js sends only the requests of its global agent through the proxy of HTTPS_PROXY.
+    const connections = vi.spyOn(globalAgent, 'createConnection')
+    onTestFinished(() => connections.mockRestore())
     await open(provider, { jwksUrl, caFile: ca }).verify(provider.token())
+    expect(connections).toHaveBeenCalledOnce()
     expect(provider.requests).toEqual([])
   })
 })

@@ -104,7 +104,10 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly config: NodeConfig
   readonly options: Omit<Options, 'listen'>
   /** Checks the permissions for requests that bypass the log. The state machine checks all other requests. */
-  readonly access: Pick<Access, 'authenticate' | 'claimsIdentity' | 'hasUsers' | 'isCurrent' | 'isOpen' | 'may' | 'permissionsOf'>
+  readonly access: Pick<
+    Access,
+    'authenticate' | 'claimsIdentity' | 'hasUsers' | 'isCurrent' | 'isOpen' | 'may' | 'permissionsOf'
+  >
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
   readonly may: (session: number, need: Need, subject?: string) => boolean
   /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */
