@@ -125,8 +125,6 @@ export class Connection {
   readonly #heartbeat: Heartbeat
   readonly #refusals: LoginRefusals
   readonly #tokens: TokenSource
-  /** Ends the wait for a token before an attempt to connect, or before a handover. */
-  #cancelRefresh = () => {}
   #resuming = false
 
   constructor(
@@ -208,16 +206,11 @@ export class Connection {
 
   #open(): void {
     this.#state = 'opening'
-    this.#withToken(TOKEN_WAIT_MS, (error) => {
+    this.#tokens.refresh(TOKEN_WAIT_MS, (error) => {
       if (error === undefined) return this.#dial()
       this.#serverErrors.add(this.#server, error)
       this.#retry(false, error, this.#settings.servers.length)
     })
-  }
-
-  #withToken(waitMs: number, done: (error?: MeshError) => void): void {
-    if (typeof this.#settings.token === 'function') this.#cancelRefresh = this.#tokens.refresh(waitMs, done)
-    else done()
   }
 
   #dial(): void {
@@ -385,7 +378,7 @@ export class Connection {
       failed: (server, error) => this.#serverErrors.add(server, error),
       allFailed: () => this.#handoverFailed(),
     })
-    this.#withToken(HANDOVER_TOKEN_MS, () => this.#handover?.start())
+    this.#tokens.refresh(HANDOVER_TOKEN_MS, () => this.#handover?.start())
   }
 
   #parted(): void {
@@ -481,7 +474,6 @@ export class Connection {
 
   /** Drops the socket and the timers. None of their events is handled after this. */
   #drop(how: 'close' | 'terminate' | 'none'): void {
-    this.#cancelRefresh()
     this.#tokens.stop()
     this.#dialer?.stop()
     this.#dialer = undefined

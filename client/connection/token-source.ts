@@ -24,7 +24,7 @@ export class TokenSource {
   readonly #settings: Settings
   readonly #clock: Clock
   readonly #renew: Renew
-  /** Cancels the timer or the renewal of the present attachment. */
+  /** Cancels the one pending step: the timer, the wait for the function, or the renewal. */
   #cancel = () => {}
 
   constructor(settings: Settings, clock: Clock, renew: Renew) {
@@ -35,19 +35,21 @@ export class TokenSource {
   }
 
   /**
-   * Gets a new token from the function, and calls `done` within `waitMs`. If the function
-   * fails, the last token stays, and `done` gets the error only if there is none. Returns a function that cancels.
+   * Gets a new token from the function, if there is one, and calls `done` within `waitMs`. If the function fails, the last
+   * token stays, and `done` gets the error only if there is none.
    */
-  refresh(waitMs: number, done: (error?: MeshError) => void): () => void {
+  refresh(waitMs: number, done: (error?: MeshError) => void): void {
     const { token: source, logger } = this.#settings
+    if (typeof source !== 'function') return done()
+    this.stop()
     let isOver = false
-    const cancel = () => {
+    this.#cancel = () => {
       isOver = true
       cancelTimer()
     }
     const end = (failure?: { readonly cause: unknown }) => {
       if (isOver) return
-      cancel()
+      this.stop()
       if (failure === undefined) return done()
       const reason = errorText(failure.cause)
       if (this.current === undefined)
@@ -58,7 +60,7 @@ export class TokenSource {
     const cancelTimer = this.#clock.setTimer(waitMs, () => end({ cause: `no token within ${waitMs} ms` }))
     // A token that comes too late for this attempt serves the next one.
     const take = async () => {
-      const token: unknown = typeof source === 'function' ? await source() : source
+      const token: unknown = await source()
       if (typeof token !== 'string' || token.trim() === '')
         throw new TypeError('it must return a string that is not empty')
       this.current = token
@@ -67,7 +69,6 @@ export class TokenSource {
       () => end(),
       (cause: unknown) => end({ cause }),
     )
-    return cancel
   }
 
   /** Keeps the login of a new attachment valid until `stop`. `expiresInMs` is undefined if it does not expire. */
@@ -76,9 +77,7 @@ export class TokenSource {
     if (typeof this.#settings.token !== 'function' || typeof expiresInMs !== 'number') return
     const endMs = this.#clock.now() + expiresInMs
     const delayMs = expiresInMs > 0 ? Math.max(RENEW_MS_MIN, RENEW_SHARE * expiresInMs) : EXPIRED_RETRY_MS
-    this.#cancel = this.#clock.setTimer(delayMs, () => {
-      this.#cancel = this.refresh(TOKEN_WAIT_MS, () => this.#send(endMs))
-    })
+    this.#cancel = this.#clock.setTimer(delayMs, () => this.refresh(TOKEN_WAIT_MS, () => this.#send(endMs)))
   }
 
   stop(): void {

@@ -178,9 +178,6 @@ export class Gateway implements ClientEffects {
       // passwords and identities are asynchronous.
       const user = access.authenticateSync(credentials)
       if (user !== undefined) return admit(user)
-      if (credentials.password === undefined && !access.claimsIdentity(credentials)) {
-        throw access.rejectLogin(credentials, socket.address)
-      }
       access
         .authenticate(credentials, socket.address)
         .then((user) => socket.open && admit(user))
