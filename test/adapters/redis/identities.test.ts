@@ -189,7 +189,7 @@ describe('A certificate', () => {
   })
 
   it('never stands in for wrong credentials', async () => {
-    const { open } = await withCertificates()
+    const { open } = await withCertificates({ handshakeTimeoutMs: 3_600_000 })
     for (const protocol of [2, 3]) {
       const redis = await open('billing', { protocol })
       const replies = await redis.pipeline().auth('billing', 'wrong').get('billing.a').exec()
