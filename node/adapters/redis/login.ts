@@ -77,10 +77,6 @@ export class ConnectionLogin {
     return this.#raw
   }
 
-  get user(): User | undefined {
-    return this.#user
-  }
-
   /** Identifies the login's credentials. Logins with the same id have the same permissions and are revoked together. */
   get credentialsId(): string {
     return this.#credentialsId
@@ -108,7 +104,7 @@ export class ConnectionLogin {
    * Rejects with an error reply if the login fails. A previous login then stays in effect, unless it was that of the
    * certificate. Where no login is needed, the user `default` may give any password, as in Redis.
    */
-  async authenticate(named: string | undefined, password: string, name: string): Promise<void> {
+  async authenticate(named: string | undefined, password: string, name: string): Promise<User | undefined> {
     this.#hasCertificate = false
     const attempt = this.#authenticate(named, password, name, this.#attempt)
     this.#attempt = attempt.catch(() => {})
@@ -117,6 +113,7 @@ export class ConnectionLogin {
       // A starting node looks open until it has replayed its users, so only the outcome of the login can tell.
       throw thrown === wrongPassword && named === undefined && this.#isOpen ? noPassword : thrown
     })
+    return this.#user
   }
 
   /** Call it if `mayUseCertificate`. Rejects with an error reply. */

@@ -67,12 +67,7 @@ export class SentinelConnection implements SentinelClient {
    */
   async authenticate(user: string | undefined, password: string): Promise<void> {
     const login = new ConnectionLogin(this.services.host, this.#socket, () => this.quit())
-    try {
-      await login.authenticate(user, password, 'sentinel')
-      this.#user = login.user
-    } finally {
-      void login.dispose()
-    }
+    this.#user = await login.authenticate(user, password, 'sentinel').finally(() => void login.dispose())
   }
 
   /** Closes the connection if its last login has expired or was revoked. */
