@@ -1,6 +1,6 @@
 /** The procedures that concern the bucket and the nodes' disks, and the mistakes in them. */
 
-import { tableBytesOf } from '../../../node/bucket/object-format.ts'
+import { blocksOf, tableBytesOf } from '../../../node/bucket/object-format.ts'
 import type { OffloadedSegment } from '../../../node/machine/index.ts'
 import { Violation } from '../../simulation/violation.ts'
 import { checkBucket, putBack, untilOffloaded } from './audit.ts'
@@ -19,15 +19,38 @@ function willLose({ production, stores }: World, segment: OffloadedSegment): voi
   if (!production.keeps(segment)) production.destroyed.add(segment.name)
 }
 
+function damageFirstBlock({ stores: { objects } }: World, segment: OffloadedSegment): void {
+  const [bytes, at] = [objects.get(segment.object.key)!, tableBytesOf(segment) + 20]
+  objects.set(segment.object.key, Uint8Array.from(bytes).with(at, ~bytes[at]!))
+}
+
+async function setLocalBytes({ production }: World, localBytes: number): Promise<void> {
+  if (production.localBytes === localBytes) return
+  production.localBytes = localBytes
+  production.configure('real')
+  await production.restart()
+}
+
 /** Lowers the nodes' limit for local copies, and waits for the checkpoint that an eviction needs. */
 async function evictAll(world: World): Promise<void> {
-  const { production } = world
-  if (production.localBytes > 0) {
-    production.localBytes = 0
-    production.configure('real')
-    await production.restart()
-  }
+  await setLocalBytes(world, 0)
   await world.sleep(7_000)
+}
+
+/** The newest object is damaged before its last block while the nodes have its copies. Then they are to evict them. */
+export async function damageBeforeEviction(world: World): Promise<void> {
+  const { production, settings, stores } = world
+  await setLocalBytes(world, 1_000 * settings.segmentBytes)
+  await publish(world, production, 25)
+  await untilOffloaded(world, production)
+  const segment = (await production.offloaded()).findLast(
+    (each) => blocksOf(each) > 1 && stores.isIntact(each.object.key) && production.keeps(each),
+  )
+  if (segment === undefined) return
+  willLose(world, segment)
+  world.note('evictionsAfterDamage', segment.object.key)
+  damageFirstBlock(world, segment)
+  await evictAll(world)
 }
 
 /** An object disappears, or its first block is damaged. The operator works on for a while before the next check. */
@@ -46,9 +69,8 @@ export async function damageObject(world: World): Promise<void> {
     isMissing ? 'missingObjects' : 'damagedObjects',
     `${key}, ${production.keeps(segment) ? 'not ' : ''}evicted`,
   )
-  const at = tableBytesOf(segment) + 20
   if (isMissing) stores.objects.delete(key)
-  else stores.objects.set(key, Uint8Array.from(stores.objects.get(key)!).with(at, ~stores.objects.get(key)![at]!))
+  else damageFirstBlock(world, segment)
   if (random.chance(0.4)) {
     const copy = await backUp(world, production, random.chance(0.8))
     if (copy !== undefined) world.copies.push(copy)

@@ -10,6 +10,7 @@ import { simulatePlatform } from '../protocols/platform.ts'
 import { installationsWithAdapters } from '../protocols/programs.ts'
 import { audit, checkStreams, untilOffloaded } from './audit.ts'
 import {
+  damageBeforeEviction,
   damageObject,
   deleteClaims,
   findLostObject,
@@ -106,6 +107,8 @@ async function operate(world: World): Promise<void> {
   await audit(world, world.production)
   if (hasLinks) await checkStreams(world, world.offsite, 'all')
   if (world.random.chance(0.4)) await operateFlows(world)
+  // `damageObject` draws this case too, but in only one of some thousand runs.
+  if (settings.isLarge) await damageBeforeEviction(world).then(() => audit(world, world.production))
 }
 
 async function auditAll(world: World): Promise<void> {
