@@ -1,6 +1,6 @@
 /** The login form, which also asks for the user if several trust a token. */
 import { useState } from 'preact/hooks'
-import type { Credentials } from './session.ts'
+import { type Credentials, SEVERAL_USERS } from './session.ts'
 import { useTitle } from './title.ts'
 
 interface LoginProps {
@@ -10,9 +10,6 @@ interface LoginProps {
   readonly credentials: Credentials | undefined
   readonly logIn: (credentials: Credentials) => void
 }
-
-/** The node lists the names at the end of its error. */
-const SEVERAL_USERS = /^several users trust .*?: (.+)/
 
 export function Login({ rejection, credentials, logIn }: LoginProps) {
   useTitle('Log in', 'meshmq')

@@ -38,6 +38,8 @@ const RETRY_MS = 2_000
 const DISCONNECT_NOTICE_MS = 1_500
 const EXPIRED = /the token has expired$/
 const NO_CREDENTIALS = /the cluster needs a token/
+/** The node lists the names at the end of its error. */
+export const SEVERAL_USERS = /^several users trust .*?: (.+)/
 
 export const ClientContext = createContext<Client | undefined>(undefined)
 
@@ -80,7 +82,11 @@ export async function fetchStatus(credentials: Credentials | undefined): Promise
 async function rejectionOf(credentials: Credentials | undefined): Promise<string | undefined> {
   try {
     const response = await fetchStatus(credentials)
-    return response.status === 401 ? (await response.json()).error.message : undefined
+    if (response.status !== 401) return undefined
+    const { message } = (await response.json()).error
+    // A request with a proxy's token cannot name the user that was chosen.
+    const isChosen = credentials?.user !== undefined && authorizationOf(credentials).Authorization === undefined
+    return isChosen && SEVERAL_USERS.test(message) ? undefined : message
   } catch {
     return undefined
   }

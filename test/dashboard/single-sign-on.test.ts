@@ -152,6 +152,19 @@ it("Without a leader the page gets the node's status through the proxy", async (
   await (await openDashboard(proxy.url)).getByText('does not reach n2, n3.').waitFor()
 })
 
+it('The choice among several users outlasts a time without a leader', async () => {
+  const { provider, mesh, proxy } = await withProxy(3)
+  proxy.token = () => provider.token({ sub: 'both' })
+  const page = await openDashboard(proxy.url)
+  await page.getByRole('button', { name: 'Continue as auditors' }).click()
+  await shows(page, 'auditors corp:both')
+  for (const id of ['n2', 'n3']) await mesh.stopNode(id)
+  await page.reload()
+  await page.getByRole('heading', { name: 'No session' }).waitFor()
+  await mesh.startNode('n2')
+  await shows(page, 'auditors corp:both')
+})
+
 it('A pasted token logs in until it expires', async () => {
   const { provider, mesh } = await withProxy()
   const page = await openDashboard(mesh.url('n1'))
