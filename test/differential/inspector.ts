@@ -1,5 +1,6 @@
 /** Reads the state of a broker through a channel of its own. */
 import type { Content, Method } from '../../node/adapters/amqp/codec/types.ts'
+import { eventually } from '../support/eventually.ts'
 import type { Answers } from './channel.ts'
 import { type Broker, Connection } from './connection.ts'
 import { declareExchange, declareQueue } from './draw.ts'
@@ -62,6 +63,8 @@ export async function takeContents(broker: Broker, names: Names, steps: readonly
   for (const name of queuesOf(steps).sort().reverse()) {
     const queue = names.apply(name)
     const messages: string[] = []
+    // RabbitMQ may delete an exclusive queue only after it has confirmed the close of its connection.
+    await eventually(async () => (await inspector.count(queue)) !== '405', { what: `${name} is released` })
     for (;;) {
       const { content, ...reply } = await inspector.call({ name: 'basic.get', queue, noAck: true })
       if (reply.name === 'basic.get-empty') contents[`queue ${name}`] = [...messages, 'end']
