@@ -5,11 +5,11 @@
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { MeshError } from '../../wire/errors.ts'
 import { parseTarget } from '../admin/index.ts'
 import { atMostEvery, systemClock } from '../base/clock.ts'
-import { formatHostPort, type HostPort } from '../config/address.ts'
+import type { HostPort } from '../config/address.ts'
 import type { Logger } from '../logging/logger.ts'
+import { openPort } from '../net/listen.ts'
 import { HEADER_MISSING, type ProxyConfig, proxyGate } from '../net/proxy/proxy-gate.ts'
 import type { Certificates } from '../net/tls/certificates.ts'
 import { TlsGate, tcpSocketOf } from '../net/tls/tls-gate.ts'
@@ -91,15 +91,8 @@ export class HttpPort {
    * Opens the port, and resolves before the first connection is accepted. Rejects with MeshError `Precondition` if the
    * port cannot be opened, for example because it is in use.
    */
-  async listen({ host, port }: HostPort): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', (error: NodeJS.ErrnoException) => {
-        const why = error.code === 'EADDRINUSE' ? `${formatHostPort({ host, port })} is in use` : error.message
-        reject(new MeshError('Precondition', why, { cause: error }))
-      })
-      this.#server.listen(port, host, resolve)
-    })
-    this.#address = this.#server.address() as AddressInfo
+  async listen(address: HostPort): Promise<void> {
+    this.#address = await openPort(this.#server, address)
     // An accept can fail, for example without free file descriptors. Existing connections are not affected.
     const logError = atMostEvery(systemClock, LOG_INTERVAL_MS, (error: Error) =>
       this.#logger.error('cannot accept connections', { error }),

@@ -1,10 +1,10 @@
 /** The port of one adapter: listens, reads PROXY headers, terminates TLS, limits connections, and drains them on stop. */
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import { MeshError } from '../../../wire/errors.ts'
+import { createServer, type Server, type Socket } from 'node:net'
 import { atMostEvery, systemClock } from '../../base/clock.ts'
 import { formatHostPort, type HostPort } from '../../config/address.ts'
 import type { NodeConfig } from '../../config/config.ts'
 import { refuseWith } from '../../listeners/tls-required.ts'
+import { openPort } from '../../net/listen.ts'
 import { proxyGate } from '../../net/proxy/proxy-gate.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import { TlsGate } from '../../net/tls/tls-gate.ts'
@@ -64,14 +64,7 @@ export class TcpServer {
       socket.once('close', () => this.#sockets.delete(socket))
       accept(socket)
     })
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', (cause: NodeJS.ErrnoException) => {
-        const problem = cause.code === 'EADDRINUSE' ? `${formatHostPort(listen)} is in use` : cause.message
-        reject(new MeshError('Precondition', `${name}.listen: ${problem}`, { cause }))
-      })
-      this.#server.listen(listen.port, listen.host, resolve)
-    })
-    this.#port = (this.#server.address() as AddressInfo).port
+    this.#port = (await openPort(this.#server, listen, `${name}.listen: `)).port
     this.#handler.start?.(this.address)
     const logError = (error: Error) => logger.error(`cannot accept ${adapter.protocol} connections`, { error })
     this.#server.on('error', atMostEvery(systemClock, LOG_INTERVAL_MS, logError))
