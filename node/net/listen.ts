@@ -7,7 +7,7 @@ import { formatHostPort, type HostPort } from '../config/address.ts'
  * How many connections may wait to be accepted. The system lowers it to its own maximum (`net.core.somaxconn` on Linux).
  * With Node's default of 511, clients that connect together are delayed by seconds, or reset.
  */
-const BACKLOG = 65_535
+const LISTEN_BACKLOG = 65_535
 
 /**
  * Resolves with the bound address. Rejects with MeshError `Precondition` if the port cannot be opened, for example
@@ -19,6 +19,6 @@ export function openPort(server: Server, address: HostPort, prefix = ''): Promis
       const problem = cause.code === 'EADDRINUSE' ? `${formatHostPort(address)} is in use` : cause.message
       reject(new MeshError('Precondition', `${prefix}${problem}`, { cause }))
     })
-    server.listen(address.port, address.host, BACKLOG, () => resolve(server.address() as AddressInfo))
+    server.listen(address.port, address.host, LISTEN_BACKLOG, () => resolve(server.address() as AddressInfo))
   })
 }

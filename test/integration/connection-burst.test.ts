@@ -7,7 +7,7 @@ import { closeAfterTest } from '../support/close-after-test.ts'
 import { ALL_PORTS, portsOf } from '../support/failed-logins.ts'
 import { LoopbackMesh } from './mesh.ts'
 
-/** More than the default backlog of Node.js. */
+/** More than the default listen backlog of Node.js. */
 const CLIENTS = 600
 const HANG_MS = 60_000
 const systemMax = process.platform === 'linux' ? Number(readFileSync('/proc/sys/net/core/somaxconn', 'utf8')) : 0
