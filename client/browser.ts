@@ -1,6 +1,6 @@
 /** The client's entry point for browsers. It has the same API as client/index.ts, on the browser's own WebSocket. */
 import { MeshError } from '../wire/errors.ts'
-import type { Connectable, PartialConnectOptions } from './base/options.ts'
+import type { Connectable, PartialConnectOptions } from './base/connect-options.ts'
 import type { ClientTlsOptions } from './base/tls-options.ts'
 import type { Client } from './client.ts'
 import { connectByUrl, localServers } from './connect.ts'

@@ -7,7 +7,7 @@ import {
   type PartialConnectOptions,
   readOptions,
   withOptions,
-} from './base/options.ts'
+} from './base/connect-options.ts'
 import type { ClientTlsOptions } from './base/tls-options.ts'
 import { Client } from './client.ts'
 import { clientUrl } from './connection/server-url.ts'

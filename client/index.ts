@@ -1,6 +1,6 @@
 /** The client's entry point for Node. */
 
-import type { Connectable, PartialConnectOptions } from './base/options.ts'
+import type { Connectable, PartialConnectOptions } from './base/connect-options.ts'
 import type { ClientTlsOptions } from './base/tls-options.ts'
 import type { Client } from './client.ts'
 import { connectByUrl, localServers } from './connect.ts'

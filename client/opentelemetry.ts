@@ -21,7 +21,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { isError } from '../wire/error-text.ts'
-import { isMap } from './base/options.ts'
+import { isMap } from './base/option-values.ts'
 import { isThenable } from './base/timeouts.ts'
 import { MessagingMetrics } from './tracing/metrics.ts'
 import type {

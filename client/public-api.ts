@@ -24,14 +24,14 @@ export type { Headers } from '../wire/message/message.ts'
 export type { ExchangeKind, ExchangeSettings, ExchangeSource, ExchangeTarget } from '../wire/model/exchange.ts'
 export type { ClusterMember, ClusterStatus } from '../wire/model/management/cluster-status.ts'
 export type { NodeResources } from '../wire/model/management/member.ts'
+export type { AccessKey } from '../wire/model/permissions/credentials.ts'
 export type {
-  AccessKey,
   DeniedPatterns,
   PatternRight,
   Permissions,
   PlainRight,
   UserRights,
-} from '../wire/model/permissions.ts'
+} from '../wire/model/permissions/types.ts'
 export type {
   ListedPolicy,
   Policy,
@@ -80,15 +80,16 @@ export type {
 } from './admin/listings.ts'
 export type { UserChanges } from './admin/users.ts'
 export type { CallOptions } from './base/abort.ts'
+export type { Connectable, ConnectOptions, PartialConnectOptions } from './base/connect-options.ts'
 export type { Logger } from './base/logger.ts'
-export type { Connectable, ConnectOptions, PartialConnectOptions } from './base/options.ts'
 export type { Status } from './base/status.ts'
 export type { ClientTlsOptions } from './base/tls-options.ts'
 export type { Client, ClientCloseOptions, DrainOptions, DrainReport, UsageOptions } from './client.ts'
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
+export type { DeadLetter } from './message/dead-letter.ts'
 export type { ChildOutcome, FlowStatus } from './message/flow-reads.ts'
-export type { Body, DeadLetter, FlowMessage, JobMessage, Message } from './message/message.ts'
+export type { Body, FlowMessage, JobMessage, Message } from './message/message.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './message/schema.ts'
 export {
   type AckOptions,

@@ -2,7 +2,7 @@
 
 import type { ComponentType } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { Permission } from '../wire/model/permissions.ts'
+import type { Permission } from '../wire/model/permissions/types.ts'
 import { Down } from './down.tsx'
 import { Login } from './login.tsx'
 import { FindMessage } from './messages/find-message.tsx'

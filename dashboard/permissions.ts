@@ -1,7 +1,8 @@
 /** The permissions of the logged-in user. They only decide what the pages offer: the cluster checks every call. */
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import { isAllowed, type May, type Permissions } from '../wire/model/permissions.ts'
+import { isAllowed, type May } from '../wire/model/permissions/decisions.ts'
+import type { Permissions } from '../wire/model/permissions/types.ts'
 
 export const MayContext = createContext<May>(() => true)
 

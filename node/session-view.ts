@@ -5,7 +5,8 @@
 
 import { MeshError } from '../wire/errors.ts'
 import type { TransactionInfo } from '../wire/model/kafka/producer.ts'
-import { missingPermission, type Need } from '../wire/model/permissions.ts'
+import type { Need } from '../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../wire/model/permissions/refusals.ts'
 import type { ListEnd } from '../wire/redis/operations.ts'
 import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/session-view.ts'
 import { systemClock } from './base/clock.ts'

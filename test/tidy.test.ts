@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { Section } from '../node/machine/checkpoint/format.ts'
+import { Section } from '../node/machine/checkpoint/format/section.ts'
 import { sections } from '../node/machine/checkpoint/sections.ts'
 import { CompactFormat } from '../node/machine/entry/entry.ts'
 import { EnvelopeKind } from '../node/peers/envelope.ts'
@@ -179,7 +179,7 @@ describe('the documents', () => {
       'cut entries': String(CompactFormat.numbered),
       'membership entries': versionIn('raft/base/membership.ts', 'FORMAT_VERSION'),
       machine: versionIn('wire/machine-version.ts', 'MACHINE_VERSION'),
-      checkpoints: versionIn('node/machine/checkpoint/format.ts', 'CHECKPOINT_VERSION'),
+      checkpoints: versionIn('node/machine/checkpoint/format/chunk.ts', 'CHECKPOINT_VERSION'),
       peers: versionIn('node/peers/envelope.ts', 'PEER_VERSION'),
       segments: versionIn('node/storage/log/segment.ts', 'VERSION'),
       backups: versionIn('node/backup/format.ts', 'BACKUP_FORMAT'),

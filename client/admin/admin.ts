@@ -25,7 +25,7 @@ import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../../wire/model/management/redis-keys.ts'
 import { checkPattern, checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
-import type { AccessKey } from '../../wire/model/permissions.ts'
+import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
 import {
   type ListedPolicy,
   listedPolicyOf,
@@ -44,15 +44,9 @@ import {
 } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
-import {
-  deeplyDefined,
-  defined,
-  flag,
-  type OptionRules,
-  rejectUnknown,
-  type Settings,
-  wholeNumber,
-} from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { flag, wholeNumber } from '../base/option-values.ts'
+import { deeplyDefined, defined, type OptionRules, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'

@@ -13,7 +13,9 @@ import {
 } from '../../wire/model/management/bucket.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { defined, flag, type Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { flag } from '../base/option-values.ts'
+import { defined } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** The maximum length of an object key in S3. */

@@ -12,16 +12,14 @@ import { defaultQueueTypes, virtualHostMetadataProblem } from '../../wire/model/
 import { checkExchangeName, checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import {
   accessKeyProblem,
-  deniedProblem,
   loginNameProblem,
   PASSWORD_HASH,
-  patternPermissions,
-  permissionProblem,
-  plainPermissions,
   SCRAM_VERIFIERS,
   TOKEN_DIGEST,
   WRAPPED_PASSWORD_HASH,
-} from '../../wire/model/permissions.ts'
+} from '../../wire/model/permissions/credentials.ts'
+import { patternPermissions, plainPermissions } from '../../wire/model/permissions/types.ts'
+import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
 import { policyProblem, policyTargets } from '../../wire/model/policies/policy.ts'
 import { protectedPatternProblem } from '../../wire/model/protection.ts'
 import { type QueueSetting, type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'

@@ -6,7 +6,7 @@ import type { LimitName } from '../../wire/model/cluster-limits.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../../wire/model/exchange.ts'
 import type { VirtualHostMetadata } from '../../wire/model/management/metadata.ts'
 import { VALUE_STORE } from '../../wire/model/names.ts'
-import type { DeniedPatterns, UserRights } from '../../wire/model/permissions.ts'
+import type { DeniedPatterns, UserRights } from '../../wire/model/permissions/types.ts'
 import type { Policy } from '../../wire/model/policies/policy.ts'
 import type { ProtocolDefaults } from '../../wire/model/protocol-defaults.ts'
 import {

@@ -3,7 +3,8 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { HistoryRow, QueryRequest } from '../../wire/frames/queries.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
-import { rejectUnknown, wholeNumber } from '../base/options.ts'
+import { wholeNumber } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
 
 /** The highest `limit` of `admin.queuePage` and `admin.connections`: a node lists no more than this in one page. */
 export const ROWS_MAX = 500

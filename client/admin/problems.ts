@@ -1,7 +1,7 @@
 /** Asks the node what needs an operator's attention. */
 import { type Problems, STALLED_MS } from '../../wire/model/management/problems.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { wholeNumber } from '../base/options.ts'
+import { wholeNumber } from '../base/option-values.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import { ROWS_MAX } from './listings.ts'

@@ -4,7 +4,7 @@
  */
 
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import { covers } from '../../wire/model/permissions.ts'
+import { covers } from '../../wire/model/permissions/patterns.ts'
 import {
   amqpOverflows,
   intervalOf,

@@ -6,22 +6,20 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
+import { type AccessKey, accessKeyProblem, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
 import {
-  type AccessKey,
-  accessKeyProblem,
   type DeniedPatterns,
-  deniedProblem,
-  hasFinePatterns,
-  loginNameProblem,
   patternPermissions,
-  permissionProblem,
   plainPermissions,
   type UserRights,
-} from '../../wire/model/permissions.ts'
+} from '../../wire/model/permissions/types.ts'
+import { deniedProblem, hasFinePatterns, permissionProblem } from '../../wire/model/permissions/validation.ts'
 import { LATER_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { flag } from '../base/option-values.ts'
+import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 const PERMISSIONS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]

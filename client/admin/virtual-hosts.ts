@@ -6,7 +6,8 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/queries.ts'
 import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/management/metadata.ts'
 import { ROOT_HOST, virtualHostProblem } from '../../wire/model/virtual-host.ts'
-import { defined, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** A virtual host, as `admin.virtualHosts` lists it. */

@@ -5,7 +5,7 @@
 import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
 
 /** How long the client waits for the application's function, milliseconds. */
 export const TOKEN_WAIT_MS = 10_000

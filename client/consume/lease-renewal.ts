@@ -16,8 +16,8 @@ import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
+import type { Delivery, LeaseSettings } from '../message/delivery.ts'
 import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
-import type { Delivery, LeaseSettings } from '../message/message.ts'
 import type { SettleSender } from './settle-sender.ts'
 
 const TICKS_PER_TIMEOUT = 3

@@ -3,7 +3,8 @@ import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { encodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
-import { defined, isMap, isOptions } from '../base/options.ts'
+import { isMap } from '../base/option-values.ts'
+import { defined, isOptions } from '../base/options.ts'
 import { type Trace, withTrace } from '../tracing/trace-context.ts'
 
 /**

@@ -8,7 +8,8 @@ import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { truncate } from '../../wire/values/truncate.ts'
-import { delay, isOptions, type OptionRules } from '../base/options.ts'
+import { delay } from '../base/option-values.ts'
+import { isOptions, type OptionRules } from '../base/options.ts'
 import { nameAndStackOf, textOf } from '../base/serialize-error.ts'
 
 /** The longest error text that is stored with a message, characters. */

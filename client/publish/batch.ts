@@ -1,6 +1,7 @@
 /** Publishes many messages with one call. A batch waits while the client's buffer is full. */
 import { MeshError } from '../../wire/errors.ts'
-import { positive, rejectUnknown } from '../base/options.ts'
+import { positive } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
 import { type BodyFor, partsOf, type Topic } from '../message/topic.ts'
 import type { PubAck } from './pending-items.ts'
 import { MESSAGE_OPTIONS, type MessageOptions } from './publish-options.ts'

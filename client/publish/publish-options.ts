@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import { DedupMode, dedupOptionOf, type MessageAttributes } from '../../wire/message/attributes.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
-import { delay, flag, positive, time, wholeNumber } from '../base/options.ts'
+import { delay, flag, positive, time, wholeNumber } from '../base/option-values.ts'
 
 /** The options of a message. `publish`, `send`, `publishBatch` and transactions all accept them. */
 export interface MessageOptions {

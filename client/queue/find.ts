@@ -10,8 +10,9 @@ import type {
   QueryRequest,
 } from '../../wire/frames/queries.ts'
 import { idOfUuid, indexOfPublishUuid } from '../../wire/model/message-uuid.ts'
-import { defined, shown } from '../base/options.ts'
-import { type DeadLetter, deadLettersOf } from '../message/message.ts'
+import { shown } from '../base/option-values.ts'
+import { defined } from '../base/options.ts'
+import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
 import type { Session } from '../session.ts'
 
 /** The state of a message in one queue. */

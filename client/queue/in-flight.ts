@@ -1,6 +1,7 @@
 /** Lists the messages in flight, for operators who look for a stuck worker. */
 import type { HeldMessage as Row } from '../../wire/frames/queries.ts'
-import { integer, rejectUnknown } from '../base/options.ts'
+import { integer } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
 
 /** The highest `max` of `queue.inFlight`: a node lists no more messages than this for one query. */
 const MESSAGES_MAX = 1_000

@@ -10,7 +10,9 @@ import { childError } from '../../wire/model/flow.ts'
 import { type JobRow, LISTED_JOBS_MAX } from '../../wire/model/job.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { integer, positive } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import {
   causeOf,

@@ -2,7 +2,8 @@
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { type MessageState, messageStates, type QueuedMessage } from '../../wire/model/queued-message.ts'
-import { defined, flag, integer, rejectUnknown } from '../base/options.ts'
+import { flag, integer } from '../base/option-values.ts'
+import { defined, rejectUnknown } from '../base/options.ts'
 import { type DeadLetterFilter, readFilter, Stored, type StoredMessage } from './peek.ts'
 
 const MESSAGES_BY_DEFAULT = 20

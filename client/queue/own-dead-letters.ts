@@ -5,7 +5,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import { flag } from '../base/options.ts'
+import { flag } from '../base/option-values.ts'
 import type { Session } from '../session.ts'
 import { countDeadLetters, deadLetterCountsIn } from './dead-letter-counts.ts'
 import type { DeadLetterFilter } from './peek.ts'

@@ -6,9 +6,11 @@ import { defaults } from '../../wire/limits.ts'
 import { allDeadLetterRecords } from '../../wire/message/dead-letter-history.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import type { PeekedMessage } from '../../wire/model/queued-message.ts'
-import { integer, rejectUnknown } from '../base/options.ts'
+import { integer } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
+import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
 import { LazyContent } from '../message/lazy-content.ts'
-import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
+import type { Message } from '../message/message.ts'
 
 /** The highest `max` of `queue.peek`: a node returns no more messages than this for one query. */
 const PEEK_MESSAGES_MAX = 100

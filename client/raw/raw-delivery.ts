@@ -4,8 +4,8 @@
  * only that handle, so that the message's bytes can be garbage-collected.
  */
 import type { DeadLetterNotice, IncomingDelivery } from '../../wire/frames/deliver.ts'
+import type { Delivery } from '../message/delivery.ts'
 import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
-import type { Delivery } from '../message/message.ts'
 
 export class RawDelivery {
   readonly row: IncomingDelivery

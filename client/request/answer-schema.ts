@@ -1,7 +1,8 @@
 /** Validates replies with the second schema of a topic, at the responder and again at the requester. */
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Message, RequestReplyMessage } from '../message/message.ts'
+import type { Message } from '../message/message.ts'
+import type { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { awaitValidation, type StandardSchema, validateOutgoing } from '../message/schema.ts'
 import { Reply, type RequestHandler } from './reply.ts'
 

@@ -4,7 +4,8 @@
  * `closed` promise of a responder or listener.
  */
 import { MeshError } from '../../wire/errors.ts'
-import { isAllowedForSome, type PatternRight, type Permissions } from '../../wire/model/permissions.ts'
+import { isAllowedForSome } from '../../wire/model/permissions/decisions.ts'
+import type { PatternRight, Permissions } from '../../wire/model/permissions/types.ts'
 import type { Clock } from '../base/clock.ts'
 import type { ClosedPromise } from '../base/closed-promise.ts'
 

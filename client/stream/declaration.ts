@@ -6,7 +6,8 @@ import { limits } from '../../wire/limits.ts'
 import { clusterLimits } from '../../wire/model/cluster-limits.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
-import { defined, flag, integer, isOptions, rejectUnknown, wholeNumber } from '../base/options.ts'
+import { flag, integer, wholeNumber } from '../base/option-values.ts'
+import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import type { Retention } from './stats.ts'
 
 /** The settings for `stream.declare`. */

@@ -12,7 +12,8 @@ import {
   type StreamInfo,
   type StreamPage,
 } from '../../wire/model/stream.ts'
-import { defined, type Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { Session } from '../session.ts'
 import type { ReadSettings, Start } from './read-options.ts'

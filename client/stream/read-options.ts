@@ -2,7 +2,8 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import { checkPattern, checkText } from '../../wire/model/name-checks.ts'
-import { flag, isOptions, rejectUnknown, time, wholeNumber } from '../base/options.ts'
+import { flag, time, wholeNumber } from '../base/option-values.ts'
+import { isOptions, rejectUnknown } from '../base/options.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import { type Position, parsePosition } from './position.ts'
 

@@ -5,7 +5,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import { checkStreamName } from '../../wire/model/name-checks.ts'
 import type { StreamInfo } from '../../wire/model/stream.ts'
-import type { Settings } from '../base/options.ts'
+import type { Settings } from '../base/connect-options.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 

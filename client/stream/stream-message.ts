@@ -2,9 +2,10 @@
 
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { StreamPage } from '../../wire/model/stream.ts'
+import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { LazyContent } from '../message/lazy-content.ts'
-import { type Body, type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
+import type { Body, Message } from '../message/message.ts'
 import { formatPosition } from './position.ts'
 
 /** A message of a stream. Reading it changes nothing in the cluster, so it is not acknowledged. */

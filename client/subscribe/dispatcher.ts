@@ -9,7 +9,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { Consumer } from '../consume/consumer.ts'
 import type { ConsumerContext } from '../consume/consumer-setup.ts'
-import type { Delivery } from '../message/message.ts'
+import type { Delivery } from '../message/delivery.ts'
 import { type PatternBuffer, PatternBuffers, type Subscriber } from './pattern-buffers.ts'
 import { StarvationGuard } from './starvation-guard.ts'
 import { Undeliverable } from './undeliverable.ts'

@@ -2,7 +2,7 @@
 import type { MeshError } from '../../wire/errors.ts'
 import { runFor, type Task } from '../base/handler-context.ts'
 import { afterCallerResumes, isThenable } from '../base/timeouts.ts'
-import type { Delivery } from '../message/message.ts'
+import type { Delivery } from '../message/delivery.ts'
 import { acceptedWith, RetryAfterError, type Settlement, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { withTimeout } from './handler-timeout.ts'

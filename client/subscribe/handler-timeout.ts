@@ -2,7 +2,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { Clock } from '../base/clock.ts'
 import { isThenable } from '../base/timeouts.ts'
-import type { Delivery } from '../message/message.ts'
+import type { Delivery } from '../message/delivery.ts'
 import type { Handler } from './subscription.ts'
 
 /**

@@ -1,7 +1,8 @@
 /** A subscription that is read as an async iterator, usually by a `for await` loop. */
 import { MeshError } from '../../wire/errors.ts'
 import { Loop, type Task } from '../base/handler-context.ts'
-import type { Delivery, Message } from '../message/message.ts'
+import type { Delivery } from '../message/delivery.ts'
+import type { Message } from '../message/message.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 import { BaseSubscription, type MessageIterator, type SubscriptionContext } from './subscription.ts'

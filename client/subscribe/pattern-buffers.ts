@@ -6,7 +6,7 @@
 import { Deque } from '../../wire/collections/deque.ts'
 import { TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
-import type { Delivery, DeliveryOwner, LeaseSettings } from '../message/message.ts'
+import type { Delivery, DeliveryOwner, LeaseSettings } from '../message/delivery.ts'
 
 export interface Subscriber extends DeliveryOwner {
   readonly pattern: string

@@ -1,7 +1,9 @@
 /** The options of `subscribe` and `queue.consume`, and their validation. */
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
-import { delay, EXTEND_MAX_MS, integer, positive, rejectUnknown } from '../base/options.ts'
+import { delay, integer, positive } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
+import { EXTEND_MAX_MS } from '../message/delivery.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 

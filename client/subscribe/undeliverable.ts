@@ -7,7 +7,7 @@ import type { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import type { ConsumerContext } from '../consume/consumer-setup.ts'
-import type { Delivery } from '../message/message.ts'
+import type { Delivery } from '../message/delivery.ts'
 import { truncatedError } from '../message/settlement.ts'
 import type { PatternBuffer } from './pattern-buffers.ts'
 

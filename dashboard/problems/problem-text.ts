@@ -2,7 +2,7 @@
 import type { BullmqQueue, MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
 import { backlogOf } from '../../wire/frameworks/bullmq.ts'
 import { failingScriptText } from '../../wire/model/management/problems.ts'
-import type { May } from '../../wire/model/permissions.ts'
+import type { May } from '../../wire/model/permissions/decisions.ts'
 import { bytes, count, counted, duration } from '../format.ts'
 import { groupLink, kindNames, stallText } from '../groups/group-text.ts'
 import { linkTo } from '../route.ts'

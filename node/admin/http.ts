@@ -17,7 +17,8 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import type { Need, Permission } from '../../wire/model/permissions.ts'
+import type { Need } from '../../wire/model/permissions/decisions.ts'
+import type { Permission } from '../../wire/model/permissions/types.ts'
 import { Access, actorOf, type User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'

@@ -8,7 +8,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { MeshError } from '../../wire/errors.ts'
-import type { AccessKey } from '../../wire/model/permissions.ts'
+import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
 
 /** Differs from Amazon's prefixes, so that nobody mistakes an access key id for one of theirs. */
 const PREFIX = 'MQ'

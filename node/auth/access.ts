@@ -9,16 +9,10 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import {
-  type AccessKey,
-  isAllowed,
-  loginNameProblem,
-  missingToPublish,
-  type Need,
-  type Permissions,
-  refusalText,
-  type StreamNames,
-} from '../../wire/model/permissions.ts'
+import { type AccessKey, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
+import { isAllowed, missingToPublish, type Need, type StreamNames } from '../../wire/model/permissions/decisions.ts'
+import { refusalText } from '../../wire/model/permissions/refusals.ts'
+import type { Permissions } from '../../wire/model/permissions/types.ts'
 import { CERTIFICATE_ISSUER, type Identity } from '../../wire/model/trust.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { systemClock } from '../base/clock.ts'

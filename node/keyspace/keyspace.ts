@@ -2,7 +2,7 @@
  * The interface between Redis's commands and the keys that they run on. All strings here are Latin-1 (base/bytes.ts),
  * also in replies, except for the texts of errors and statuses.
  */
-import type { Need } from '../../wire/model/permissions.ts'
+import type { Need } from '../../wire/model/permissions/decisions.ts'
 import type { Meter } from './base/meter.ts'
 import type { Reply } from './base/replies.ts'
 import type { CollectionType, Value, Values, ValueType } from './values/value.ts'

@@ -29,7 +29,7 @@ export {
   segmentNameIn,
 } from './base/segment.ts'
 export type { MachineCheckpoint } from './checkpoint/checkpoint.ts'
-export { CheckpointFormatError } from './checkpoint/format.ts'
+export { CheckpointFormatError } from './checkpoint/format/errors.ts'
 export { CheckpointReader, type RestoredState } from './checkpoint/reader.ts'
 export type { DryRun } from './dry-run.ts'
 export { encodeBackfillFrame } from './entry/backfill-frame.ts'

@@ -21,7 +21,7 @@ import type { ReplyItem, RequestedItem, RequestItem } from '../../wire/frames/se
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { topicProblem } from '../../wire/model/names.ts'
-import { missingPermission } from '../../wire/model/permissions.ts'
+import { missingPermission } from '../../wire/model/permissions/refusals.ts'
 import { every } from '../base/clock.ts'
 import type { ClientSession, RequestHandler } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'

@@ -1,6 +1,7 @@
 /** The entry point for the unit tests of applications: `import { TestMesh } from 'meshmq/testing'`. */
 
-import { isOptions, positive, rejectUnknown, time } from '../../client/base/options.ts'
+import { positive, time } from '../../client/base/option-values.ts'
+import { isOptions, rejectUnknown } from '../../client/base/options.ts'
 import type { Client, ConnectOptions } from '../../client/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { nextTick } from '../base/clock.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { Access, type KnownUser, type UserDirectory } from '../../node/auth/access.ts'
 import { digestToken, hashPassword } from '../../node/auth/passwords.ts'
-import type { Permission, UserRights } from '../../wire/model/permissions.ts'
+import type { Permission, UserRights } from '../../wire/model/permissions/types.ts'
 
 const rights: readonly Permission[] = ['publish', 'subscribe', 'respond', 'queues', 'observe', 'manage', 'admin']
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { isPassword, wrapDigest } from '../../node/auth/passwords.ts'
-import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions.ts'
+import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions/credentials.ts'
 
 it('accepts the password of a wrapped digest byte for byte, and not the digest itself', async () => {
   // NFKC would turn the ligature into two letters, which the other system did not.

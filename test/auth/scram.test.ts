@@ -1,7 +1,7 @@
 /** SCRAM with the example of RFC 7677, section 3. */
 import { expect, it } from 'vitest'
 import { deriveVerifiers, ScramExchange, unmatchableVerifier, verifierIn } from '../../node/auth/scram.ts'
-import { SCRAM_VERIFIERS } from '../../wire/model/permissions.ts'
+import { SCRAM_VERIFIERS } from '../../wire/model/permissions/credentials.ts'
 
 const SALT = 'W22ZaJ0SNY7soEsUEjb6gQ=='
 const [CLIENT_NONCE, SERVER_NONCE] = ['rOprNGfwEbeRWgbNEkqO', '%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0']

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Section } from '../../node/machine/checkpoint/format.ts'
+import { Section } from '../../node/machine/checkpoint/format/section.ts'
 import { Machine } from '../../node/machine/index.ts'
 import { setMemoryLevel } from '../../node/machine/lifecycle/memory-alarm.ts'
 import { residentSections } from '../../node/machine/redis/resident/checkpoint.ts'

@@ -6,7 +6,7 @@ import { definitionsSchema } from '../../client/admin/definition-schema.ts'
 import { type Client, type DefinitionChange, type Definitions, MeshError } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 import { headersText } from '../../wire/message/header-text.ts'
-import { covers } from '../../wire/model/permissions.ts'
+import { covers } from '../../wire/model/permissions/patterns.ts'
 import { fc, runs } from '../support/property.ts'
 
 const schema = z.fromJSONSchema(JSON.parse(definitionsSchema()))

@@ -25,8 +25,8 @@ describe('the check of the model', () => {
 
   it.each([
     [
-      "import { type Permission, covers } from '../../../wire/model/permissions.ts'",
-      'covers from wire/model/permissions.ts',
+      "import { type ObjectKind, covers } from '../../../wire/model/permissions/patterns.ts'",
+      'covers from wire/model/permissions/patterns.ts',
     ],
     ["import * as names from '../../../wire/model/names.ts'", '* from wire/model/names.ts'],
     [

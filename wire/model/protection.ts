@@ -1,5 +1,6 @@
 /** Protected names: the patterns of the queues, streams, stores and groups that nobody may delete or purge. */
-import { covers, hasKind, permissionProblem } from './permissions.ts'
+import { covers, hasKind } from './permissions/patterns.ts'
+import { permissionProblem } from './permissions/validation.ts'
 
 /** Returns why this is not a pattern of names, or undefined if it is one. The patterns are those of permissions. */
 export function protectedPatternProblem(pattern: unknown): string | undefined {

@@ -5,7 +5,9 @@
  */
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
-import { finePermissions, isAllowed, isAllowedForSome, type Need, type Permissions, splitKind } from './permissions.ts'
+import { isAllowed, isAllowedForSome, type Need } from './permissions/decisions.ts'
+import { splitKind } from './permissions/patterns.ts'
+import { finePermissions, type Permissions } from './permissions/types.ts'
 
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'

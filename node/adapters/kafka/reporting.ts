@@ -4,7 +4,8 @@
  */
 
 import type { ErrorCode } from '../../../wire/errors.ts'
-import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
 import type { ApiName } from './codec/types.ts'
 import { Code, KafkaError } from './errors.ts'
 import type { RequestContext } from './request-context.ts'

@@ -1,6 +1,6 @@
 /** The context that the handler of a request gets together with the request. */
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Need } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions/decisions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { SessionView } from '../shared/session-view.ts'
 import type { BatchSender } from './batch-sender.ts'

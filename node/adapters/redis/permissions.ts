@@ -3,7 +3,8 @@
  * state machine checks each operation again. It also checks permissions that depend on a key's type, as for DEL.
  */
 
-import { missingPermission, type Need } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
 import { word } from '../../keyspace/base/arguments.ts'
 import { latin1Of } from '../../keyspace/base/bytes.ts'
 import { channelOf, nameOfKey } from '../../keyspace/base/names.ts'

@@ -8,7 +8,7 @@ import type { CursorPage, PartitionPage, PartitionRead } from '../../../wire/fra
 import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { PartitionProducer, TransactionDetails, TransactionInfo } from '../../../wire/model/kafka/producer.ts'
-import type { Need as PermissionNeed } from '../../../wire/model/permissions.ts'
+import type { Need as PermissionNeed } from '../../../wire/model/permissions/decisions.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats, QueueInfo } from '../../../wire/model/queue-stats.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'

@@ -1,7 +1,7 @@
 /** The virtual hosts, queues and streams that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
-import { missingPermission } from '../../../wire/model/permissions.ts'
+import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
 import {
   isConfinedToHosts,
   mayUseHost,

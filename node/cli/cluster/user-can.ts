@@ -9,15 +9,16 @@ import {
   decidingPattern,
   hasPlainPermission,
   isAllowed,
-  isPlainPermission,
-  missingPermission,
   type Need,
+  type StreamNames,
+} from '../../../wire/model/permissions/decisions.ts'
+import { missingPermission, refusalText } from '../../../wire/model/permissions/refusals.ts'
+import {
+  isPlainPermission,
   type Permission,
   patternPermissions,
   plainPermissions,
-  refusalText,
-  type StreamNames,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/types.ts'
 
 /**
  * An action that `meshmq user can` checks. Besides the permissions there is `delete`: the permission `configure` allows

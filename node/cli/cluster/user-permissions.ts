@@ -5,17 +5,18 @@ import { MeshError } from '../../../wire/errors.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
   closedSource,
-  finePermissions,
   hasPlainPermission,
-  includesPattern,
   isAllowed,
+  sharedSourceOf,
+} from '../../../wire/model/permissions/decisions.ts'
+import { includesPattern, sharesNames } from '../../../wire/model/permissions/patterns.ts'
+import {
+  finePermissions,
   isFinePermission,
   isPatternPermission,
   isPlainPermission,
   type PatternRight,
-  sharedSourceOf,
-  sharesNames,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/types.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
 
 export interface PermissionChanges {

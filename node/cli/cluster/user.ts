@@ -7,14 +7,14 @@ import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../..
 import { MeshError } from '../../../wire/errors.ts'
 import { featureVersions } from '../../../wire/features.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
+import { sharedSourceOf } from '../../../wire/model/permissions/decisions.ts'
 import {
   type PatternRight,
   type PlainRight,
   patternPermissions,
-  permissionProblem,
   plainPermissions,
-  sharedSourceOf,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/types.ts'
+import { permissionProblem } from '../../../wire/model/permissions/validation.ts'
 import { isSizeQuota, QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'

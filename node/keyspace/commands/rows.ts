@@ -1,6 +1,6 @@
 /** Shorthands for the rows of the command table, and for their keys and permissions. */
 
-import type { Need } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions/decisions.ts'
 import { isInteger, timeoutMs } from '../base/arguments.ts'
 import { ErrorReply } from '../base/replies.ts'
 import type { KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'

@@ -5,7 +5,7 @@
  * No partial state is returned: the first inconsistency throws a CheckpointFormatError.
  */
 
-import type { PatternRight } from '../../../wire/model/permissions.ts'
+import type { PatternRight } from '../../../wire/model/permissions/types.ts'
 import type { Burst } from '../base/rate-limiter.ts'
 import { LiveEntrySet } from '../entry/live-messages.ts'
 import type { BootState, Consumer, Queue, Session, State, Stream } from '../state/state.ts'

@@ -2,7 +2,7 @@
  * The rows from which a checkpoint is written. They are captured while the state machine is paused, and encoded after
  * it has resumed. So each row must be a copy, an immutable object, or part of a copy-on-write array.
  */
-import type { ChunkWriter } from './format.ts'
+import type { ChunkWriter } from './format/chunk-writer.ts'
 
 /** Rows of a checkpoint section that share a header, such as one consumer's id and its unacked deliveries. */
 export interface Rows {

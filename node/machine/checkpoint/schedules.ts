@@ -2,7 +2,7 @@
 import { missedPolicies, scheduleDefinitionProblem } from '../../../wire/model/schedule.ts'
 import { storedDefinition } from '../state/schedules.ts'
 import { allOf, flag, oneOf, optional, real, text } from './columns.ts'
-import { ensure } from './format.ts'
+import { ensure } from './format/errors.ts'
 import { map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
 

@@ -1,9 +1,9 @@
-/** The codecs of all sections of a checkpoint. If a section of format.ts has none, this file does not compile. */
+/** The codecs of all sections of a checkpoint. If a section of format/section.ts has none, this file does not compile. */
 
 import { finishFlows, flowSections } from '../flows/checkpoint.ts'
 import { protocolSections } from '../protocols.ts'
 import { exchangeSections } from './exchanges.ts'
-import { Section } from './format.ts'
+import { Section } from './format/section.ts'
 import { machineSections } from './machine.ts'
 import { policySections } from './policies.ts'
 import { consumerSections } from './queues/consumers.ts'

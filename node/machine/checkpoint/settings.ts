@@ -2,7 +2,7 @@
 import { parseJson } from '../../../wire/guards.ts'
 import { isQueueSetting, queueSettingProblem, type StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { settingText } from '../base/setting-text.ts'
-import { CheckpointFormatError } from './format.ts'
+import { CheckpointFormatError } from './format/errors.ts'
 
 /** Encodes queue settings with their fields sorted by name, so that equal settings give the same text. */
 export function settingsText(settings: StoredQueueSettings): string {

@@ -12,7 +12,9 @@
 
 import type { State } from '../state/state.ts'
 import type { Cell, Column, Computed } from './columns.ts'
-import type { ChunkReader, ChunkWriter, Section } from './format.ts'
+import type { ChunkReader } from './format/chunk-reader.ts'
+import type { ChunkWriter } from './format/chunk-writer.ts'
+import type { Section } from './format/section.ts'
 import type { Restoration } from './restore.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'
 import type { Snapshot } from './snapshot.ts'

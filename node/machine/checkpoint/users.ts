@@ -6,11 +6,11 @@ import {
   type PlainRight,
   patternPermissions,
   plainPermissions,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/types.ts'
 import { FIRST_QUOTAS, LATER_QUOTAS, QUOTAS } from '../../../wire/model/quotas.ts'
 import { trustProblem } from '../../../wire/model/trust.ts'
 import { allOf, byRow, flag, integer, NEVER, optional, real, since, text } from './columns.ts'
-import { ensure, present } from './format.ts'
+import { ensure, present } from './format/errors.ts'
 import { metadataColumn } from './metadata.ts'
 import type { Restoration } from './restore.ts'
 import { flatMap, map } from './snapshot-steps.ts'

@@ -8,7 +8,9 @@
 import type { Item } from '../../keyspace/values/collection.ts'
 import { itemsOf, ValueBuilder } from '../../keyspace/values/items.ts'
 import { typeOf, type Value, type ValueType } from '../../keyspace/values/value.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure, present } from './format.ts'
+import type { ChunkReader } from './format/chunk-reader.ts'
+import type { ChunkWriter } from './format/chunk-writer.ts'
+import { CheckpointFormatError, ensure, present } from './format/errors.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'
 
 const Tag = { begin: 0, number: 1, part: 2, string: 3, end: 4 } as const

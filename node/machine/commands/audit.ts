@@ -6,7 +6,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
-import { accessKeyProblem } from '../../../wire/model/permissions.ts'
+import { accessKeyProblem } from '../../../wire/model/permissions/credentials.ts'
 import { trustProblem } from '../../../wire/model/trust.ts'
 import { settingsText } from '../checkpoint/settings.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'

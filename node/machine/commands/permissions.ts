@@ -12,7 +12,9 @@ import {
   queueNameProblem,
   streamNameProblem,
 } from '../../../wire/model/names.ts'
-import { covers, exclusiveMessagesText, type Need } from '../../../wire/model/permissions.ts'
+import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import { covers } from '../../../wire/model/permissions/patterns.ts'
+import { exclusiveMessagesText } from '../../../wire/model/permissions/refusals.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { allOf, prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'

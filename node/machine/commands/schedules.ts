@@ -3,7 +3,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { loginNameProblem } from '../../../wire/model/permissions.ts'
+import { loginNameProblem } from '../../../wire/model/permissions/credentials.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem } from '../../../wire/model/schedule.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'

@@ -13,17 +13,14 @@ import {
 } from '../../../wire/model/management/metadata.ts'
 import {
   accessKeyProblem,
-  type DeniedPatterns,
-  deniedProblem,
   loginNameProblem,
   PASSWORD_HASH,
-  permissionProblem,
-  permissionsText,
   SCRAM_VERIFIERS,
   TOKEN_DIGEST,
-  type UserRights,
   WRAPPED_PASSWORD_HASH,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/credentials.ts'
+import { type DeniedPatterns, permissionsText, type UserRights } from '../../../wire/model/permissions/types.ts'
+import { deniedProblem, permissionProblem } from '../../../wire/model/permissions/validation.ts'
 import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import { trustProblem } from '../../../wire/model/trust.ts'
 import { PROTOCOL_BYTES_PER_WORK, TRUST_CHARS_PER_WORK } from '../base/constants.ts'

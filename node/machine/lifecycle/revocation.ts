@@ -5,7 +5,8 @@
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { covers, type Need, streamDenial } from '../../../wire/model/permissions.ts'
+import { type Need, streamDenial } from '../../../wire/model/permissions/decisions.ts'
+import { covers } from '../../../wire/model/permissions/patterns.ts'
 import { endRedrive } from '../delivery/redrive.ts'
 import { Headers } from '../matchers/header-matcher.ts'
 import {

@@ -19,7 +19,8 @@ import {
   text,
   timer,
 } from '../checkpoint/columns.ts'
-import { type ChunkWriter, ensure, present } from '../checkpoint/format.ts'
+import type { ChunkWriter } from '../checkpoint/format/chunk-writer.ts'
+import { ensure, present } from '../checkpoint/format/errors.ts'
 import { ListRows, TABLE_WORK } from '../checkpoint/rows.ts'
 import { concat, type Found, flatMap, map } from '../checkpoint/snapshot-steps.ts'
 import { progressColumns } from '../checkpoint/streams/groups.ts'

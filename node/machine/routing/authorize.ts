@@ -1,5 +1,5 @@
 /**
- * Checks permissions inside the state machine, by the rules of wire/model/permissions.ts. The checks read only
+ * Checks permissions inside the state machine, by the rules of wire/model/permissions/. The checks read only
  * replicated state, so every replica decides alike. A session without a user may do everything. Each `deny…` function
  * returns a rejection, or undefined if the action is allowed.
  */
@@ -9,8 +9,6 @@ import { destinedExchange, destinedQueue } from '../../../wire/model/destination
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { DEAD_LETTERS, patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import {
-  coarsePermissionFor,
-  covers,
   decidingPattern,
   hasReadDenials,
   isAllowed,
@@ -19,9 +17,10 @@ import {
   missingToPublish,
   missingToPublishTo,
   type Need,
-  refusalText,
   streamDenial,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/decisions.ts'
+import { covers } from '../../../wire/model/permissions/patterns.ts'
+import { coarsePermissionFor, refusalText } from '../../../wire/model/permissions/refusals.ts'
 import { isAllowedInRoot } from '../../../wire/model/virtual-host.ts'
 import { boundObject, deniedReach, passesDenied } from '../state/denied-streams.ts'
 import type { Rejection } from '../state/outcomes.ts'

@@ -20,7 +20,7 @@ import {
 } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { routingKeyProblem } from '../../../wire/model/names.ts'
-import { isDeniedTopic } from '../../../wire/model/permissions.ts'
+import { isDeniedTopic } from '../../../wire/model/permissions/decisions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import {

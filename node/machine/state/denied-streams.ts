@@ -4,7 +4,9 @@
  * the search starts at `amq.topic` with that name as the routing key.
  */
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { type ClosedSource, covers, type Permissions, streamDenial } from '../../../wire/model/permissions.ts'
+import { type ClosedSource, streamDenial } from '../../../wire/model/permissions/decisions.ts'
+import { covers } from '../../../wire/model/permissions/patterns.ts'
+import type { Permissions } from '../../../wire/model/permissions/types.ts'
 import type { DeniedReach, Exchanges } from './exchanges.ts'
 import type { Queue } from './objects/queue.ts'
 import type { QueueExchange } from './objects/route.ts'

@@ -16,10 +16,10 @@ import type { TermSpan } from '../../../wire/model/links/term-history.ts'
 import {
   type ClosedSource,
   hasReadDenials,
-  type Permissions,
   type Source,
   sharedSourceOf,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/decisions.ts'
+import type { Permissions } from '../../../wire/model/permissions/types.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyWatcher } from '../../../wire/redis/results.ts'

@@ -5,15 +5,15 @@
  */
 
 import { type UserMetadata, userMetadataChars } from '../../../wire/model/management/metadata.ts'
+import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
 import {
   type DeniedPatterns,
-  isAllowed,
   isPlainPermission,
   type Permission,
   patternPermissions,
   plainPermissions,
   type UserRights,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/types.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import { ROUTES_CACHED_MAX } from '../base/constants.ts'
 import { Tally } from '../base/tally.ts'

@@ -1,7 +1,7 @@
 /** Read-only access to the sessions, the nodes that they are attached to, and the users. */
 
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
-import type { Permissions } from '../../../wire/model/permissions.ts'
+import type { Permissions } from '../../../wire/model/permissions/types.ts'
 import type { Identity } from '../../../wire/model/trust.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'

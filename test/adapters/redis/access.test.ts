@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import type { UserRights } from '../../../wire/model/permissions.ts'
+import type { UserRights } from '../../../wire/model/permissions/types.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'

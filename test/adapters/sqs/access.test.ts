@@ -1,7 +1,7 @@
 /** Signatures and permissions. */
 
 import { expect, it } from 'vitest'
-import type { UserRights } from '../../../wire/model/permissions.ts'
+import type { UserRights } from '../../../wire/model/permissions/types.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'

@@ -1,6 +1,6 @@
 /** Permissions for topics. */
 import { expect, it } from 'vitest'
-import type { UserRights } from '../../../wire/model/permissions.ts'
+import type { UserRights } from '../../../wire/model/permissions/types.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { endpointOf, sqsAt, useCluster } from './cluster.ts'
 import { newTopic, RAW, refusalOf, snsAt } from './topics.ts'

@@ -2,7 +2,7 @@
 
 import amqp from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { isAllowed } from '../../../wire/model/permissions.ts'
+import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { callApi, namesOf, WITH_AMQP } from './api-client.ts'

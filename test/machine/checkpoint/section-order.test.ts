@@ -1,6 +1,6 @@
 /** The order of the sections of a checkpoint, across releases. */
 import { describe, expect, it } from 'vitest'
-import { mayFollow, Section } from '../../../node/machine/checkpoint/format.ts'
+import { mayFollow, Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { bytesOf, hexOf, restoredFrom } from '../support/checkpoints.ts'
 import { World } from '../support/world.ts'
 

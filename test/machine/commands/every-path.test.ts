@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { headersText } from '../../../wire/message/header-text.ts'
-import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions/types.ts'
 import type { Model } from '../model/model.ts'
 import { newSender, senderIn } from '../random/rare-states.ts'
 import { applyToBoth } from '../support/beside-model.ts'

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
-import { permissionsText, type UserRights } from '../../../wire/model/permissions.ts'
+import { permissionsText, type UserRights } from '../../../wire/model/permissions/types.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import { HASHES, VERIFIERS } from '../model/users.ts'
 import { pipelineFrame, pipelineResultOf } from '../redis/client.ts'

@@ -1,7 +1,7 @@
 /** The checks of commands that the table of calls does not reach, as when an adapter refuses the call first. */
 import { expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import type { UserRights } from '../../../wire/model/permissions.ts'
+import type { UserRights } from '../../../wire/model/permissions/types.ts'
 import { pipelineFrame, pipelineResultOf } from '../redis/client.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS } from '../support/scene.ts'

@@ -1,5 +1,5 @@
 /** The permissions for queues in the reference model, and how a queue's `deadLetter` depends on those of the user who set it. */
-import type { FinePermission } from '../../../wire/model/permissions.ts'
+import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { queueNameProblem } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'

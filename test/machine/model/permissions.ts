@@ -1,12 +1,7 @@
 /** Which permissions a user of the reference model has, by its patterns and by those that are denied. */
 
-import type {
-  DeniedPatterns,
-  FinePermission,
-  ObjectKind,
-  PatternRight,
-  Permission,
-} from '../../../wire/model/permissions.ts'
+import type { ObjectKind } from '../../../wire/model/permissions/patterns.ts'
+import type { DeniedPatterns, FinePermission, PatternRight, Permission } from '../../../wire/model/permissions/types.ts'
 import { canPass, feeds, mayHoldMessages } from './feeds.ts'
 import { DEAD_LETTERS, type ModelSession, type ModelState, type ModelStream, matches } from './state.ts'
 

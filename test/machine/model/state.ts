@@ -12,7 +12,7 @@ import type { ConsumerGroupState, MemberProtocol, PartitionOffset } from '../../
 import type { ReceivedRow } from '../../../wire/model/detached.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { Omission } from '../../../wire/model/job.ts'
-import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions/types.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'

@@ -2,7 +2,7 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import type { FinePermission } from '../../../wire/model/permissions.ts'
+import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
 import { excessOfCluster } from './cluster-limits.ts'

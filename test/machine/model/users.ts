@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
-import type { FinePermission } from '../../../wire/model/permissions.ts'
+import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import { isRefused, mayDeadLetterTo, mayUse, owns } from './authors.ts'
 import { reachesTopics, rejectionOfExchange, removeBindings } from './exchanges.ts'
 import { mayHoldMessages } from './feeds.ts'

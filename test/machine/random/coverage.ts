@@ -1,13 +1,13 @@
 /** What random logs must reach, by the tables of the product, and what they have reached so far. */
 
-import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { commandTypes } from '../../../node/machine/commands/table.ts'
 import { Machine } from '../../../node/machine/index.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { detachedActions, Unsettled } from '../../../wire/model/detached.ts'
 import { undecidedStreamIn } from '../../../wire/model/links/marker.ts'
-import { patternPermissions, plainPermissions } from '../../../wire/model/permissions.ts'
+import { patternPermissions, plainPermissions } from '../../../wire/model/permissions/types.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { QUOTAS, quotaNouns } from '../../../wire/model/quotas.ts'
 import { groupsOf, roomIn } from '../model/groups.ts'

@@ -1,5 +1,5 @@
 /** Adds to the state of a random log what fills all sections of a checkpoint for the memory alarm. */
-import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { opening } from '../kafka/producers/client.ts'

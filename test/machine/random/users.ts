@@ -1,12 +1,12 @@
 /** Users in random logs: the commands about them. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { AccessKeyChanges } from '../../../wire/model/permissions/credentials.ts'
 import {
-  type AccessKeyChanges,
   type DeniedPatterns,
   isFinePermission,
   permissionsText,
   type UserRights,
-} from '../../../wire/model/permissions.ts'
+} from '../../../wire/model/permissions/types.ts'
 import { FIRST_QUOTAS, LATER_QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
 import type { TrustChanges } from '../../../wire/model/trust.ts'
 import { ACCESS_KEYS, HASHES, TRUST_RULES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'

@@ -1,6 +1,6 @@
 /** Adds to the state of a random log what fills all sections of a checkpoint for Redis. */
 
-import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import { opening } from '../kafka/producers/client.ts'

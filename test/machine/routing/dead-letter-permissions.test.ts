@@ -1,6 +1,6 @@
 /** A queue's `deadLetter` needs the permissions of the user who set it, for each dead letter. */
 import { expect, it } from 'vitest'
-import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions/types.ts'
 import type { SettingChanges } from '../../../wire/model/queue-settings.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'

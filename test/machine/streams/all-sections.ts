@@ -3,7 +3,7 @@
  * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave,
  * a message that counts toward a quota, a flow, a stream that is no longer compacted, and a bucket with a pending deletion.
  */
-import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { CleanerStep } from '../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'

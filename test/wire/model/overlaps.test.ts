@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { covers, overlaps } from '../../../wire/model/permissions.ts'
+import { covers, overlaps } from '../../../wire/model/permissions/patterns.ts'
 
 /** All sequences of 1 to `length` of the words. */
 function sequences(words: readonly string[], length: number): string[] {

@@ -1,16 +1,9 @@
 import { expect, it } from 'vitest'
-import {
-  covers,
-  decidingPattern,
-  hasFinePatterns,
-  includesPattern,
-  isAllowed,
-  loginNameProblem,
-  missingPermission,
-  overlaps,
-  permissionProblem,
-  sharesNames,
-} from '../../../wire/model/permissions.ts'
+import { loginNameProblem } from '../../../wire/model/permissions/credentials.ts'
+import { decidingPattern, isAllowed } from '../../../wire/model/permissions/decisions.ts'
+import { covers, includesPattern, overlaps, sharesNames } from '../../../wire/model/permissions/patterns.ts'
+import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
+import { hasFinePatterns, permissionProblem } from '../../../wire/model/permissions/validation.ts'
 import { fc } from '../../support/property.ts'
 
 it.each([

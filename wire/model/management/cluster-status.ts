@@ -1,6 +1,6 @@
 /** The types of the cluster status that `admin.cluster` returns. */
 
-import type { Permissions } from '../permissions.ts'
+import type { Permissions } from '../permissions/types.ts'
 import type { MemoryStatus } from './memory.ts'
 import type { FailingScript } from './problems.ts'
 

@@ -1,6 +1,6 @@
 /** Converts between RabbitMQ's user tags and permissions. */
 
-import type { UserRights } from '../permissions.ts'
+import type { UserRights } from '../permissions/types.ts'
 import type { UserMetadata } from './metadata.ts'
 
 /**

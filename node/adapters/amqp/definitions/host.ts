@@ -3,7 +3,7 @@
  * the cluster's names, and records which items were left out.
  */
 
-import { overlaps } from '../../../../wire/model/permissions.ts'
+import { overlaps } from '../../../../wire/model/permissions/patterns.ts'
 import type { StepCounter } from '../../../../wire/model/policies/regex.ts'
 import { allOf, Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from './expression.ts'

@@ -8,14 +8,9 @@
 import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import { DEAD_LETTERS, patternProblem } from '../../../../wire/model/names.ts'
-import {
-  covers,
-  type FinePermission,
-  finePermissions,
-  includesPattern,
-  overlaps,
-  permissionProblem,
-} from '../../../../wire/model/permissions.ts'
+import { covers, includesPattern, overlaps } from '../../../../wire/model/permissions/patterns.ts'
+import { type FinePermission, finePermissions } from '../../../../wire/model/permissions/types.ts'
+import { permissionProblem } from '../../../../wire/model/permissions/validation.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import type { Expression } from './expression.ts'
 import { beginsWithWildcard, type Host } from './host.ts'

@@ -8,7 +8,8 @@
 import { createHash } from 'node:crypto'
 import type { UserMetadata, UserMetadataChanges } from '../../../../wire/model/management/metadata.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
-import { type FinePermission, hasKind, includesPattern, type Permissions } from '../../../../wire/model/permissions.ts'
+import { hasKind, includesPattern } from '../../../../wire/model/permissions/patterns.ts'
+import type { FinePermission, Permissions } from '../../../../wire/model/permissions/types.ts'
 import { allOf, type Namespace } from '../../../../wire/model/virtual-host.ts'
 
 export type Expressions = Readonly<Record<FinePermission, string>>

@@ -9,14 +9,10 @@ import type { Definitions } from '../../../../client/index.ts'
 import { changedUserMetadata } from '../../../../wire/model/management/metadata.ts'
 import { KNOWN_TAGS, permissionsOfTags } from '../../../../wire/model/management/user-tags.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
-import {
-  covers,
-  finePermissions,
-  isAllowed,
-  loginNameProblem,
-  overlaps,
-  WRAPPED_PASSWORD_HASH,
-} from '../../../../wire/model/permissions.ts'
+import { loginNameProblem, WRAPPED_PASSWORD_HASH } from '../../../../wire/model/permissions/credentials.ts'
+import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
+import { covers, overlaps } from '../../../../wire/model/permissions/patterns.ts'
+import { finePermissions } from '../../../../wire/model/permissions/types.ts'
 import { quotaProblem } from '../../../../wire/model/quotas.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'

@@ -2,7 +2,7 @@
 
 import type { Definitions } from '../../../../client/index.ts'
 import { builtInExchanges, type ExchangeSettings, type ExchangeSource } from '../../../../wire/model/exchange.ts'
-import { finePermissions } from '../../../../wire/model/permissions.ts'
+import { finePermissions } from '../../../../wire/model/permissions/types.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { allOf, type Namespace, prefixOf } from '../../../../wire/model/virtual-host.ts'
 import { type Omission, readRabbitFile, translate } from '../definitions/translate.ts'

@@ -1,14 +1,9 @@
 /** Changes a user's patterns to match RabbitMQ's three regular expressions for one virtual host. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
-import {
-  finePermissions,
-  hasKind,
-  includesPattern,
-  isAllowed,
-  type Permissions,
-  sharesNames,
-} from '../../../../wire/model/permissions.ts'
+import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
+import { hasKind, includesPattern, sharesNames } from '../../../../wire/model/permissions/patterns.ts'
+import { finePermissions, type Permissions } from '../../../../wire/model/permissions/types.ts'
 import { allOf, type Namespace, prefixIn } from '../../../../wire/model/virtual-host.ts'
 import { readRabbitFile } from '../definitions/file.ts'
 import { Host, type Omission } from '../definitions/host.ts'

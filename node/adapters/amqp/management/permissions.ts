@@ -2,7 +2,7 @@
 import type { UserInfo } from '../../../../client/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { UserMetadataChanges } from '../../../../wire/model/management/metadata.ts'
-import { finePermissions, permissionsText } from '../../../../wire/model/permissions.ts'
+import { finePermissions, permissionsText } from '../../../../wire/model/permissions/types.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from '../definitions/expression.ts'
 import { permissionSchema, userPermissionsSchema } from '../definitions/file.ts'

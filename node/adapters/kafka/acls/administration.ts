@@ -8,7 +8,7 @@ import {
   finePermissions,
   type Permissions,
   permissionsText,
-} from '../../../../wire/model/permissions.ts'
+} from '../../../../wire/model/permissions/types.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn, runInTimeSlices } from '../../../base/time-slice.ts'
 import { attempt, Code, type Failure, failureOf, KafkaError, type Translation } from '../errors.ts'

@@ -3,15 +3,9 @@
  * to streams or only to Kafka groups. So it grants no access to, say, a queue of the same name (ADR 47).
  */
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
-import {
-  type FinePermission,
-  isAllowed,
-  type ObjectKind,
-  type PatternRight,
-  type Permissions,
-  splitKind,
-  withKind,
-} from '../../../../wire/model/permissions.ts'
+import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
+import { type ObjectKind, splitKind, withKind } from '../../../../wire/model/permissions/patterns.ts'
+import type { FinePermission, PatternRight, Permissions } from '../../../../wire/model/permissions/types.ts'
 import { Operation } from '../acl-operations.ts'
 import { Code, KafkaError } from '../errors.ts'
 import { ANY, isSelected, patternOf, type Resource, ResourceType, resourcesOf } from './resources.ts'

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
-import { mayManage } from '../../../../wire/model/permissions.ts'
+import { mayManage } from '../../../../wire/model/permissions/decisions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { bitsOf, Operation } from '../acl-operations.ts'
 import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'

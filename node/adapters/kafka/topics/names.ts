@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
 import { streamNameProblem, VALUE_STORE } from '../../../../wire/model/names.ts'
-import { missingToAppend, type Need } from '../../../../wire/model/permissions.ts'
+import { missingToAppend, type Need } from '../../../../wire/model/permissions/decisions.ts'
 import type { StreamMetadata } from '../../../../wire/model/stream.ts'
 import { reportNameConflict } from '../../shared/names.ts'
 import type { ApiName } from '../codec/types.ts'

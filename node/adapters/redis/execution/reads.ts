@@ -1,7 +1,8 @@
 /** Reads keys and messages from this node, for the commands of one plan. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
+import type { Need } from '../../../../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../../../../wire/model/permissions/refusals.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation, RangeRest, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type {

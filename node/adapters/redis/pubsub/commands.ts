@@ -1,7 +1,7 @@
 /** The Pub/Sub commands, which are built on broadcasts. Channels belong to no database. */
 
 import { limits } from '../../../../wire/limits.ts'
-import { missingPermission } from '../../../../wire/model/permissions.ts'
+import { missingPermission } from '../../../../wire/model/permissions/refusals.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { inSlices } from '../../../base/time-slice.ts'
 import { type Args, word } from '../../../keyspace/base/arguments.ts'

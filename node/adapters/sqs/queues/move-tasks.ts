@@ -6,7 +6,8 @@
 
 import * as z from 'zod'
 import { parseJson } from '../../../../wire/guards.ts'
-import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
+import type { Need } from '../../../../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../../../../wire/model/permissions/refusals.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { integer, list, structure, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, required } from '../operation.ts'

@@ -4,7 +4,8 @@
  */
 
 import { limits } from '../../../../wire/limits.ts'
-import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
+import type { Need } from '../../../../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../../../../wire/model/permissions/refusals.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { reportNameConflict } from '../../shared/names.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from '../codec/errors.ts'

@@ -2,7 +2,9 @@
  * An SNS topic is stored as a direct exchange whose `protocol` setting has the name `sns`. That setting also holds the
  * topic's attributes and tags.
  */
-import { missingPermission, type Need } from '../../../../wire/model/permissions.ts'
+
+import type { Need } from '../../../../wire/model/permissions/decisions.ts'
+import { missingPermission } from '../../../../wire/model/permissions/refusals.ts'
 import type { ProtocolSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { ACCOUNT, type Call } from '../operation.ts'

@@ -5,7 +5,7 @@
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import type { RedisKey, RedisKeyPage } from '../../../../wire/model/management/redis-keys.ts'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
-import { hasKind } from '../../../../wire/model/permissions.ts'
+import { hasKind } from '../../../../wire/model/permissions/patterns.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { DATABASES, databaseOf } from '../../../keyspace/base/names.ts'
 import type { Machine } from '../../../machine/index.ts'

@@ -17,7 +17,7 @@ import {
   text,
   timer,
 } from '../columns.ts'
-import { addNew, ensure, present } from '../format.ts'
+import { addNew, ensure, present } from '../format/errors.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
 import { type SectionCodec, type Sections, table } from '../table.ts'
 

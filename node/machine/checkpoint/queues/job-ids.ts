@@ -4,7 +4,7 @@ import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { JobIds } from '../../state/dedup/job-ids.ts'
 import { queueIdOf } from '../../state/dedup/key.ts'
 import { flag, integer, oneOf, queueById, since, text } from '../columns.ts'
-import { CheckpointFormatError, ensure } from '../format.ts'
+import { CheckpointFormatError, ensure } from '../format/errors.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 

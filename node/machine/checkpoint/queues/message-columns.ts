@@ -50,7 +50,9 @@ import { rulesOf } from '../../base/rules.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { PRIORITY_LEVEL_MAX } from '../../state/priorities.ts'
 import type { Usage } from '../../state/usage/usage.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, present } from '../format.ts'
+import type { ChunkReader } from '../format/chunk-reader.ts'
+import type { ChunkWriter } from '../format/chunk-writer.ts'
+import { CheckpointFormatError, present } from '../format/errors.ts'
 
 export type MessageColumns = Pick<MessageRange, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 

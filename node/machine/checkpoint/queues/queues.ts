@@ -21,7 +21,7 @@ import {
   text,
   timer,
 } from '../columns.ts'
-import { addNew, ensure } from '../format.ts'
+import { addNew, ensure } from '../format/errors.ts'
 import type { Restoration } from '../restore.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'

@@ -1,7 +1,7 @@
 /** The checkpoint sections for the bucket and its pending deletions. Objects in use are stored with their segments. */
 import { parseClaim } from '../../base/claim.ts'
 import { flag, integer, real, since, text } from '../columns.ts'
-import { ensure } from '../format.ts'
+import { ensure } from '../format/errors.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 

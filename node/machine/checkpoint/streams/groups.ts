@@ -2,7 +2,7 @@
 import { addStreamGroup } from '../../state/state.ts'
 import { NO_PROGRESS } from '../../stream/group-progress.ts'
 import { allOf, byId, integer, joined, oneOf, queueByName, real, since, streamByName, text } from '../columns.ts'
-import { ensure } from '../format.ts'
+import { ensure } from '../format/errors.ts'
 import { flatMap, map } from '../snapshot-steps.ts'
 import { type Sections, table } from '../table.ts'
 

@@ -9,7 +9,9 @@
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { type Envelope, isSameEnvelope } from '../../stream/envelope.ts'
 import { isMarker, type LoggedRange, type StreamRange, type TimeField } from '../../stream/tail.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
+import type { ChunkReader } from '../format/chunk-reader.ts'
+import type { ChunkWriter } from '../format/chunk-writer.ts'
+import { CheckpointFormatError } from '../format/errors.ts'
 import type { Restoration } from '../restore.ts'
 import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
 

@@ -1,7 +1,7 @@
 /** The additional state of Kafka groups of the type `consumer` in a checkpoint. */
 import { ASSIGNORS, partitionIdOf, splitPartitionId } from '../../../../wire/model/kafka/group-assignment.ts'
 import { allOf, converted, flag, integer, oneOf, real, text } from '../../checkpoint/columns.ts'
-import { ensure, present } from '../../checkpoint/format.ts'
+import { ensure, present } from '../../checkpoint/format/errors.ts'
 import { flatMap, map } from '../../checkpoint/snapshot-steps.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import type { State } from '../../state/state.ts'

@@ -16,7 +16,7 @@ import {
   text,
   timer,
 } from '../../checkpoint/columns.ts'
-import { ensure, present } from '../../checkpoint/format.ts'
+import { ensure, present } from '../../checkpoint/format/errors.ts'
 import { flatMap, map } from '../../checkpoint/snapshot-steps.ts'
 import { progressColumns } from '../../checkpoint/streams/groups.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'

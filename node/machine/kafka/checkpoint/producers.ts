@@ -13,7 +13,7 @@ import {
   text,
   timer,
 } from '../../checkpoint/columns.ts'
-import { ensure, present } from '../../checkpoint/format.ts'
+import { ensure, present } from '../../checkpoint/format/errors.ts'
 import { concat, type Found, flatMap, map } from '../../checkpoint/snapshot-steps.ts'
 import { rangeRows, readRanges } from '../../checkpoint/streams/ranges.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'

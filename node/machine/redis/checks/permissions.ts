@@ -1,5 +1,5 @@
 /** Checks the permissions that a transaction needs. */
-import { mayPublishOnStreamTopic, type Need } from '../../../../wire/model/permissions.ts'
+import { mayPublishOnStreamTopic, type Need } from '../../../../wire/model/permissions/decisions.ts'
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
 import { deny, denyUnlessManager, forbidden, may } from '../../routing/authorize.ts'

@@ -1,6 +1,6 @@
 /** What workers have written beyond limits, or may still write. */
 import { real, text } from '../../checkpoint/columns.ts'
-import { addNew } from '../../checkpoint/format.ts'
+import { addNew } from '../../checkpoint/format/errors.ts'
 import { map } from '../../checkpoint/snapshot-steps.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import type { State } from '../../state/state.ts'

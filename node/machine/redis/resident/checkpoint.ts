@@ -1,6 +1,6 @@
 /** The stored scripts and the conversions in progress, in a checkpoint. Their sources and values precede their rows. */
 import { integer, real, text } from '../../checkpoint/columns.ts'
-import { addNew, present } from '../../checkpoint/format.ts'
+import { addNew, present } from '../../checkpoint/format/errors.ts'
 import { map } from '../../checkpoint/snapshot-steps.ts'
 import { type Sections, table } from '../../checkpoint/table.ts'
 import { ValueRows } from '../../checkpoint/values.ts'

@@ -1,7 +1,7 @@
 /** Runs the commands of one transaction on drafts of its keys, with the permissions of its session. */
 
 import { limits } from '../../../../wire/limits.ts'
-import type { Need } from '../../../../wire/model/permissions.ts'
+import type { Need } from '../../../../wire/model/permissions/decisions.ts'
 import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { isRead } from '../../../../wire/redis/operations.ts'
 import type { AuditedChange, Publication } from '../../../../wire/redis/results.ts'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { Expression } from '../../../../node/adapters/amqp/definitions/expression.ts'
-import { covers } from '../../../../wire/model/permissions.ts'
+import { covers } from '../../../../wire/model/permissions/patterns.ts'
 import { fc, runs } from '../../../support/property.ts'
 
 it.each([

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Definitions } from '../../../../client/index.ts'
 import { readRabbitFile, translate } from '../../../../node/adapters/amqp/definitions/translate.ts'
-import { isAllowed } from '../../../../wire/model/permissions.ts'
+import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
 
 const HOSTS = ['/', 'shop']
 const inBoth = (...names: string[]) => HOSTS.flatMap((vhost) => names.map((name) => ({ name, vhost })))

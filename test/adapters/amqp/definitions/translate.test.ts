@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Definitions } from '../../../../client/index.ts'
 import { isRabbitFile, readRabbitFile, translate } from '../../../../node/adapters/amqp/definitions/translate.ts'
-import { isAllowed, type PatternRight } from '../../../../wire/model/permissions.ts'
+import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
+import type { PatternRight } from '../../../../wire/model/permissions/types.ts'
 
 type Json = Record<string, unknown>
 

@@ -3,7 +3,7 @@
  * must reach the object, and with it. The user has every permission for all names otherwise.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import type { FinePermission } from '../../../../wire/model/permissions.ts'
+import type { FinePermission } from '../../../../wire/model/permissions/types.ts'
 import * as paths from './paths.ts'
 import { type Attempt, amqpPublish, denied, LATER, type Path, type Paths, SECRET } from './paths.ts'
 import { type Clients, startScene } from './scene.ts'

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { readId } from '../../../../client/queue/find.ts'
 import { Code } from '../../../../node/adapters/kafka/errors.ts'
-import type { UserRights } from '../../../../wire/model/permissions.ts'
+import type { UserRights } from '../../../../wire/model/permissions/types.ts'
 import { startScene } from './scene.ts'
 
 const ALL = ['#']

@@ -9,7 +9,7 @@ import {
   patternPermissions,
   plainPermissions,
   type UserRights,
-} from '../../../../wire/model/permissions.ts'
+} from '../../../../wire/model/permissions/types.ts'
 import { tableRows } from '../../../tidy/documents.ts'
 import { amqpCalls } from './amqp-calls.ts'
 import { snsCalls, sqsCalls } from './aws-calls.ts'

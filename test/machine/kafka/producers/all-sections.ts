@@ -1,5 +1,5 @@
 /** Adds to the state of a random log what fills all sections of a checkpoint that producers and KIP-848 need. */
-import { Section } from '../../../../node/machine/checkpoint/format.ts'
+import { Section } from '../../../../node/machine/checkpoint/format/section.ts'
 import { generateId } from '../../../../node/machine/entry/entry.ts'
 import { encodeNodeCommand } from '../../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
