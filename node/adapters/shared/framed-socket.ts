@@ -103,7 +103,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     return this.#socket.writableLength + this.writer.size
   }
 
-  /** Calls back once, the next time that the send buffer is empty. */
+  /** Calls back once, when the socket has taken the unsent bytes. Call it only while there are some. */
   onDrain(callback: () => void): void {
     this.#drains.push(callback)
   }
@@ -205,6 +205,8 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
       else this.#socket.write(part)
     }
     if (parts.length > 1) this.#socket.uncork()
+    // Node emits no `drain` event if the kernel has taken all bytes at once.
+    if (this.#drains.length > 0) this.#clock.defer(() => this.#socket.writableNeedDrain || this.#drained())
     if (!this.isCongested) return
     this.#callbacks.congested?.()
     if (this.#unsentBytes > UNSENT_BYTES_MAX) this.pause('unsent')
