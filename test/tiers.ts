@@ -50,7 +50,7 @@ const inMemory = words(`
 const withProcesses = words(`
   client/connection/sockets client/ws/frame-writer client/ws/read-small-frames memory/fill/ net/certificate-renewal
   net/frame-sockets peers/dialer peers/mesh peers/peer-sockets peers/slow-links storage/kill storage/shortage-retry
-  storage/volume-space testing/process`)
+  storage/process-lock storage/volume-space testing/process`)
 
 /** CI runs these however long they take. */
 const alwaysInCi = words('proof/ releases/ adapters/redis/resident system/steps/')

@@ -24,6 +24,7 @@ import { ensureDirectory } from '../files/directories.ts'
 import type { Files } from '../files/files.ts'
 import type { ShortageRetry } from '../files/shortage-retry.ts'
 import { Semaphore } from '../log/semaphore.ts'
+import { claimLockFile } from './process-lock.ts'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
 /** A write must delete at least this many keys to start a LevelDB compaction, because fewer keys free little space. */
@@ -55,6 +56,7 @@ export interface LevelStoreOptions {
 export class LevelStore implements Store {
   readonly #options: LevelStoreOptions
   readonly #level: ServerLevel
+  readonly #endClaim: () => void
   /** Runs the store's reads and writes one at a time, so that they take only one thread of Node's thread pool. */
   readonly #semaphore = new Semaphore(1)
   #failure: StorageFailedError | undefined
@@ -63,9 +65,10 @@ export class LevelStore implements Store {
   #garbage: { readonly from: string; readonly to: string } | undefined
   #compaction: Promise<void> | undefined
 
-  private constructor(options: LevelStoreOptions, level: ServerLevel) {
+  private constructor(options: LevelStoreOptions, level: ServerLevel, endClaim: () => void) {
     this.#options = options
     this.#level = level
+    this.#endClaim = endClaim
   }
 
   /**
@@ -75,10 +78,10 @@ export class LevelStore implements Store {
   static async open(options: LevelStoreOptions): Promise<LevelStore> {
     const { files, directory, shortageRetry } = options
     await ensureDirectory(files, directory)
-    const level = await (shortageRetry === undefined
-      ? openLevel(directory)
-      : shortageRetry.run(() => openLevel(directory)))
-    const store = new LevelStore(options, level)
+    const endClaim = await claimLockFile(directory)
+    const opening = shortageRetry === undefined ? openLevel(directory) : shortageRetry.run(() => openLevel(directory))
+    opening.catch(endClaim)
+    const store = new LevelStore(options, await opening, endClaim)
     try {
       await files.syncDirectory(directory)
       await store.keys('')
@@ -129,7 +132,7 @@ export class LevelStore implements Store {
     this.#garbage = undefined
     await this.#compaction
     this.#failure ??= new StorageFailedError(`the store in ${this.#options.directory} is closed`)
-    await this.#level.close()
+    await this.#level.close().finally(this.#endClaim)
   }
 
   #pass<T>(what: string, work: () => Promise<T>): Promise<T> {
