@@ -21,6 +21,14 @@ const REQUEST_MS = 300_000
 /** Failures to accept a connection are logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000
 
+/**
+ * The size of a request's headers. A proxy for single sign-on sends a provider's token up to twice, its groups once more,
+ * and session cookies of about three times its size.
+ */
+const HEADER_BYTES_MAX = 128 * 1024
+/** These need no login and no client's address. A kubelet calls them from an address that a balancer also uses. */
+const PROBE_PATHS = ['/livez', '/healthz', '/readyz']
+
 export const PEER_PATH = '/peer'
 
 /** Handles an HTTP request to upgrade to a WebSocket, and owns the request's socket from then on. */
@@ -34,14 +42,15 @@ export class HttpPort {
   readonly #upgrades = new Map<string, UpgradeHandler>()
   /** All open sockets. The HTTP server itself stops tracking a socket once it is upgraded. */
   readonly #sockets = new Set<Duplex>()
-  /** The connections from a balancer's address without a PROXY header. Only a member may make one. */
-  readonly #peersOnly = new WeakSet<Socket>()
+  /** The connections from a balancer's address without a PROXY header. Only a member or a probe may make one. */
+  readonly #headerless = new WeakSet<Socket>()
   #address: AddressInfo | undefined
 
   constructor(config: ProxyConfig, certificates?: Certificates) {
     const { handshakeTimeoutMs: headersTimeoutMs, logger } = config
     this.#logger = logger
     this.#server = createServer({
+      maxHeaderSize: HEADER_BYTES_MAX,
       headersTimeout: headersTimeoutMs,
       requestTimeout: Math.max(REQUEST_MS, headersTimeoutMs),
       connectionsCheckingInterval: 1_000,
@@ -64,7 +73,7 @@ export class HttpPort {
       })
     const admit = gate === undefined ? this.#serve : (socket: Socket) => gate.admit(socket)
     const accept = proxyGate(config, admit, (socket) => {
-      this.#peersOnly.add(socket)
+      this.#headerless.add(socket)
       admit(socket)
     })
     this.#server.on('connection', (socket: Socket) => {
@@ -77,7 +86,10 @@ export class HttpPort {
 
   onRequest(handler: RequestListener): void {
     this.#server.on('request', (request, response) => {
-      if (!this.#peersOnly.has(tcpSocketOf(request.socket))) return handler(request, response)
+      const isAdmitted =
+        !this.#headerless.has(tcpSocketOf(request.socket)) ||
+        PROBE_PATHS.includes(parseTarget(request.url)?.pathname ?? '')
+      if (isAdmitted) return handler(request, response)
       response.writeHead(400, { 'Content-Type': 'application/json; charset=utf-8', Connection: 'close' })
       response.end(`${JSON.stringify({ error: { code: 'Precondition', message: HEADER_MISSING } })}\n`)
     })
@@ -123,7 +135,7 @@ export class HttpPort {
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const path = parseTarget(request.url)?.pathname ?? ''
-    const isAdmitted = path === PEER_PATH || !this.#peersOnly.has(tcpSocketOf(request.socket))
+    const isAdmitted = path === PEER_PATH || !this.#headerless.has(tcpSocketOf(request.socket))
     const handler = this.#upgrades.get(path)
     if (handler === undefined || !isAdmitted) return servePlainly(this.#serve, request, socket, head)
     socket.on('error', () => {})

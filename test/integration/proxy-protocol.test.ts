@@ -125,7 +125,15 @@ describe('a listed balancer', () => {
 })
 
 describe('a listed address without a header', () => {
-  it.each([false, true])('may be a member, and nothing else (TLS: %s)', async (hasTls) => {
+  it('may probe, and gets nothing else on the same connection', async () => {
+    const { ports } = await start()
+    const paths = ['/livez', '/healthz', '/readyz/', '/livez/../status']
+    const requests = paths.map((path) => `GET ${path} HTTP/1.1\r\nHost: ${host}\r\nAuthorization: Bearer ${token}\r\n`)
+    const answers = await exchange(ports.main!, `${requests.join('\r\n')}Connection: close\r\n\r\n`)
+    expect(answers.match(/(?<=HTTP\/1.1 )\d+/g)).toEqual(['200', '200', '200', '400'])
+  })
+
+  it.each([false, true])('may be a member, and no client (TLS: %s)', async (hasTls) => {
     const { mesh, ports } = await start(hasTls ? { tls: files.write('member', [member], [root]) } : {}, 2)
     expect(mesh.node('n1').status().members[1]).toMatchObject({ connected: true })
     const target = { host, ports, tls: hasTls ? { ca: root.pem } : undefined }

@@ -47,7 +47,7 @@ const everything = {
     sqs: { enabled: false },
     redisSentinel: { enabled: true, masters: ['jobs', 'results'] },
   },
-  service: { type: 'LoadBalancer', annotations: { 'example.com/internal': 'true' } },
+  service: { type: 'LoadBalancer', externalTrafficPolicy: 'Local', annotations: { 'example.com/internal': 'true' } },
   tls: { secretName: 'certificate' },
   persistence: { size: '1Ti', storageClass: 'fast' },
   resources: { limits: { memory: '8Gi', cpu: 4 }, requests: { memory: '6Gi' } },
@@ -112,6 +112,7 @@ describe('the chart', { timeout: MINUTES }, () => {
     [{ protocols: { kafkaExternal: { enabled: true } } }, 'protocols.kafkaExternal.advertise must be'],
     [{ backup: { destination: 's3://acme/backups' } }, 'destination'],
     [{ backup: { destination: 's3://acme/', claimName: 'backups' } }, 'either backup.destination or'],
+    [{ service: { externalTrafficPolicy: 'Local' } }, 'needs the service.type NodePort or LoadBalancer'],
     [{ serviceMonitor: { enabled: true } }, 'serviceMonitor.tokenSecretName must name a Secret'],
     [{ extraEnv: [{ name: 'NODE_OPTIONS', value: '' }] }, 'must not set NODE_OPTIONS'],
   ])('refuses %j', (values, text) => {
@@ -148,6 +149,7 @@ describe('the chart', { timeout: MINUTES }, () => {
     expect(probes.map((probe) => probe!.httpGet!.scheme)).toEqual(['HTTPS', 'HTTPS', 'HTTPS'])
     const services = objects.filter(({ kind }) => kind === 'Service')
     expect(services[1].spec.ports.map(({ port }: { port: number }) => port)).toEqual([7101, 9092, 19092, 6379, 26379])
+    expect(services[1].spec.externalTrafficPolicy).toBe('Local')
     const { selector, endpoints } = objects.find(({ kind }) => kind === 'ServiceMonitor').spec
     expect(services[0].metadata.labels).toMatchObject(selector.matchLabels)
     expect(endpoints).toMatchObject([{ port: services[0].spec.ports[0].name, scheme: 'https' }])

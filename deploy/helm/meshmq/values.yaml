@@ -39,6 +39,8 @@ protocols:
 
 service:
   type: ClusterIP
+  # For the types NodePort and LoadBalancer. With Local, nodes see the address of the client or balancer, not a machine's.
+  externalTrafficPolicy: ''
   annotations: {}
 
 tls:

@@ -22,9 +22,9 @@ type Accept = (socket: Socket) => void
 
 /**
  * Returns the function that accepts a port's new connections, and passes them on to `serve`. A connection from a listed
- * address without a header goes to `serveMember`, which must admit only peers. If that is absent, it is closed.
+ * address without a header goes to `serveHeaderless`, which must admit only peers and probes. Without that, it is closed.
  */
-export function proxyGate(config: ProxyConfig, serve: Accept, serveMember?: Accept): Accept {
+export function proxyGate(config: ProxyConfig, serve: Accept, serveHeaderless?: Accept): Accept {
   const { proxyProtocol, handshakeTimeoutMs: timeoutMs, logger } = config
   if (proxyProtocol.length === 0) return serve
   const balancers = new BlockList()
@@ -45,7 +45,7 @@ export function proxyGate(config: ProxyConfig, serve: Accept, serveMember?: Acce
       onTimeout: () => refuse(socket, 'no complete PROXY header has arrived in time'),
       onVerdict(parsed) {
         if (parsed.kind === 'malformed') return refuse(socket, `the PROXY header is malformed: ${parsed.why}`)
-        if (parsed.kind === 'absent') return serveMember ? serveMember(socket) : refuse(socket, HEADER_MISSING)
+        if (parsed.kind === 'absent') return serveHeaderless ? serveHeaderless(socket) : refuse(socket, HEADER_MISSING)
         socket.read(parsed.length)
         if (parsed.client !== undefined) setRemote(socket, parsed.client)
         serve(socket)
