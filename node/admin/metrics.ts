@@ -137,7 +137,7 @@ export class NodeMetrics {
     const issuers = (snapshot.issuers ?? []).map(
       ({ name, isFailing }) => [{ issuer: name }, Number(isFailing)] as const,
     )
-    addGauges(scrape, 'meshmq_issuer_failing', "1 if the last fetch of an identity provider's keys has failed", issuers)
+    addGauges(scrape, 'meshmq_issuer_failing', "1 if a provider's keys cannot be fetched or used", issuers)
     for (const [name, adapter] of Object.entries(adapters)) {
       addGauge(
         scrape,

@@ -2,7 +2,7 @@
  * The public keys of one identity provider. They are fetched at the start, every ten minutes, and when a token names an
  * unknown key. If a fetch fails, the last keys stay in use.
  */
-import type { JSONWebKeySet } from 'jose'
+import type { JSONWebKeySet, JWK } from 'jose'
 import { JWKSNoMatchingKey } from 'jose/errors'
 import { createLocalJWKSet } from 'jose/jwks/local'
 import type { Clock } from '../../raft/index.ts'
@@ -22,6 +22,10 @@ const FETCH_TIMEOUT_MS = 10_000
 /** How long a login waits for a fetch. Clients give up on a handshake after about five seconds. */
 const LOGIN_WAIT_MS = 3_000
 const PROBLEM_CHARS_MAX = 500
+/** jose verifies nothing with a shorter RSA key. */
+const RSA_BITS_MIN = 2048
+
+export const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ')
 
 // These two stand in for the types of jose. It is an ES module, which the package's CommonJS declarations cannot import.
 export type TokenHeader = { readonly alg?: string; readonly kid?: string }
@@ -34,6 +38,11 @@ export interface IssuerPorts {
   readonly fetchDocument: FetchDocument
 }
 
+interface Download {
+  readonly keys: KeySet
+  readonly hasUsableKey: boolean
+}
+
 export class IssuerKeys {
   readonly name: string
   readonly options: IssuerOptions
@@ -41,6 +50,8 @@ export class IssuerKeys {
   problem: string | undefined
   /** Each successful fetch replaces this object. */
   current: KeySet | undefined
+  /** True if `current` has no key that can verify a token. */
+  hasNoUsableKey = false
   readonly #ports: IssuerPorts
   #fetching: { readonly done: Promise<true>; readonly abort: AbortController } | undefined
   /** When an unknown key may next cause a fetch. The fetch at the start and the periodic ones do not count. */
@@ -104,7 +115,7 @@ export class IssuerKeys {
     const cancelTimeout = this.#ports.clock.setTimer(FETCH_TIMEOUT_MS, () => abort.abort())
     const done = this.#download(abort.signal)
       .then(
-        (keys) => this.#fetched(keys),
+        (download) => this.#fetched(download),
         (error: Error) => this.#failed(error),
       )
       .then(() => {
@@ -118,14 +129,19 @@ export class IssuerKeys {
 
   #scheduleFetch(): () => void {
     const { clock } = this.#ports
-    if (this.problem === undefined) return clock.setTimer(REFRESH_MS, () => this.#fetch())
+    if (this.problem === undefined && !this.hasNoUsableKey) return clock.setTimer(REFRESH_MS, () => this.#fetch())
     return clock.setTimer(RETRY_MS, () => this.#fetchAgain())
   }
 
-  #fetched(keys: KeySet): void {
-    if (this.problem !== undefined)
-      this.#ports.logger.info('the keys of an issuer are fetched again', { issuer: this.name })
+  #fetched({ keys, hasUsableKey }: Download): void {
+    const { logger } = this.#ports
+    if (this.problem !== undefined) logger.info('the keys of an issuer are fetched again', { issuer: this.name })
+    if (!hasUsableKey && !this.hasNoUsableKey) {
+      const problem = `none is a public signing key for RSA (${RSA_BITS_MIN} bits or more), ECDSA or Ed25519`
+      logger.warn('no key of an issuer is usable', { issuer: this.name, problem })
+    }
     this.current = keys
+    this.hasNoUsableKey = !hasUsableKey
     this.problem = undefined
   }
 
@@ -137,11 +153,11 @@ export class IssuerKeys {
     this.problem = problem
   }
 
-  async #download(signal: AbortSignal): Promise<KeySet> {
+  async #download(signal: AbortSignal): Promise<Download> {
     const url = this.options.jwksUrl ?? (await this.#discover(signal))
     const { keys } = await this.#get(url, signal)
     if (!Array.isArray(keys) || keys.length === 0) throw new Error(`${url}: the answer has no keys`)
-    return createLocalJWKSet({ keys } as JSONWebKeySet)
+    return { keys: createLocalJWKSet({ keys } as JSONWebKeySet), hasUsableKey: await isAnyUsable(keys) }
   }
 
   /** Returns the URL of the keys (OpenID Connect Discovery 1.0, section 4). */
@@ -163,4 +179,16 @@ export class IssuerKeys {
     })
     return isObject(document) ? document : {}
   }
+}
+
+async function isAnyUsable(keys: readonly JWK[]): Promise<boolean> {
+  for (const jwk of keys) {
+    const keyFor = createLocalJWKSet({ keys: [jwk] })
+    for (const alg of ALGORITHMS) {
+      const key = await keyFor({ alg }).catch(() => undefined)
+      const { modulusLength = RSA_BITS_MIN } = (key?.algorithm ?? {}) as { modulusLength?: number }
+      if (key !== undefined && modulusLength >= RSA_BITS_MIN) return true
+    }
+  }
+  return false
 }

@@ -4,14 +4,20 @@
  *
  * Signatures are checked in the thread pool that also writes the log, so only one is checked at a time.
  */
+import type { JWTPayload } from 'jose'
 import { decodeProtectedHeader } from 'jose/decode/protected_header'
-import { JWTClaimValidationFailed, JWTExpired } from 'jose/errors'
+import {
+  JWKSMultipleMatchingKeys,
+  JWSSignatureVerificationFailed,
+  JWTClaimValidationFailed,
+  JWTExpired,
+} from 'jose/errors'
 import { decodeJwt } from 'jose/jwt/decode'
 import { jwtVerify } from 'jose/jwt/verify'
 import { MeshError } from '../../wire/errors.ts'
 import type { IssuerOptions } from '../config/issuers.ts'
 import { CLOCK_TOLERANCE_MS, type VerifiedIdentity } from './identity.ts'
-import { IssuerKeys, type IssuerPorts, type KeySet, type TokenHeader } from './issuer-keys.ts'
+import { ALGORITHMS, IssuerKeys, type IssuerPorts, type KeySet, type TokenHeader } from './issuer-keys.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digestToken } from './passwords.ts'
 
@@ -24,7 +30,6 @@ const CACHED_MAX = 256
  * that have started together also renew together.
  */
 export const TOKENS_WAITING_MAX = 2_048
-const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ')
 
 /** Its message is the exact reason, which is for the log. */
 export class InvalidToken extends Error {}
@@ -58,14 +63,18 @@ export class Issuers {
     for (const issuer of this.#issuers.values()) issuer.stop()
   }
 
-  /** For each issuer, whether the last fetch of its keys has failed. */
+  /** For each issuer, whether the last fetch of its keys has failed, or has brought no usable key. */
   status(): { readonly name: string; readonly isFailing: boolean }[] {
-    return [...this.#issuers.values()].map(({ name, problem }) => ({ name, isFailing: problem !== undefined }))
+    return [...this.#issuers.values()].map(({ name, problem, hasNoUsableKey }) => ({
+      name,
+      isFailing: problem !== undefined || hasNoUsableKey,
+    }))
   }
 
   /** The probe needs no login, so the warnings name no address. */
   warnings(): string[] {
-    return [...this.#issuers.values()].flatMap(({ name, problem, current }) => {
+    return [...this.#issuers.values()].flatMap(({ name, problem, current, hasNoUsableKey }) => {
+      if (hasNoUsableKey) return `no key of the issuer ${name} is usable, so its tokens are refused: see the log`
       const effect = current === undefined ? 'its tokens cannot be checked' : 'its last keys stay in use'
       return problem === undefined ? [] : `the keys of the issuer ${name} cannot be fetched, so ${effect}: see the log`
     })
@@ -118,26 +127,46 @@ export class Issuers {
   }
 
   async #check(token: string, { name, options }: IssuerKeys, keys: KeySet): Promise<VerifiedIdentity> {
-    const { payload: claims } = await jwtVerify(token, keys, {
-      algorithms: ALGORITHMS,
-      issuer: options.url,
-      audience: [options.audience].flat(),
-      requiredClaims: ['exp'],
-      clockTolerance: CLOCK_TOLERANCE_MS / 1000,
-      currentDate: new Date(this.#wallNow()),
-    }).catch((error: unknown) => {
-      // jose checks the expiry after the signature and all other claims.
-      if (error instanceof JWTExpired) return error
-      if (error instanceof JWTClaimValidationFailed && error.claim === 'aud' && error.payload.aud !== undefined) {
-        const [found, expected] = [error.payload.aud, options.audience].map((each) => JSON.stringify(each))
-        throw new InvalidToken(`"aud" is ${found}, but the issuer's audience is ${expected}`)
-      }
-      throw error
-    })
+    const claims = await claimsOf(token, keys, options.url, this.#wallNow())
+    checkAudience(claims, options.audience)
     if (!Number.isFinite(claims.exp! * 1000)) throw new InvalidToken('"exp" is out of range')
     const subject = typeof claims.sub === 'string' ? claims.sub : undefined
     return { issuer: name, claims, subject, expiresAtMs: claims.exp! * 1000 }
   }
+}
+
+/** Verifies the token, except for its audience and whether it has expired. Of several keys that fit, any one will do. */
+async function claimsOf(token: string, keys: KeySet, issuer: string, nowMs: number): Promise<JWTPayload> {
+  const { payload } = await jwtVerify(token, keys, {
+    algorithms: ALGORITHMS,
+    issuer,
+    requiredClaims: ['exp'],
+    clockTolerance: CLOCK_TOLERANCE_MS / 1000,
+    currentDate: new Date(nowMs),
+  }).catch(async (error: unknown) => {
+    // jose checks the expiry after the signature and all other claims.
+    if (error instanceof JWTExpired) return error
+    if (!(error instanceof JWKSMultipleMatchingKeys)) throw error
+    for await (const key of error) {
+      try {
+        return { payload: await claimsOf(token, async () => key, issuer, nowMs) }
+      } catch (failure) {
+        // Claims are checked only after the signature, so this was the token's key.
+        if (failure instanceof JWTClaimValidationFailed) throw failure
+      }
+    }
+    throw new JWSSignatureVerificationFailed()
+  })
+  return payload
+}
+
+/** Amazon Cognito's access tokens have no `aud`. They name their client, as its ID tokens do in `aud`. */
+function checkAudience(claims: JWTPayload, audience: IssuerOptions['audience']): void {
+  const claim = claims.aud === undefined && claims.token_use === 'access' ? 'client_id' : 'aud'
+  const named: unknown[] = [claims[claim]].flat()
+  if ([audience].flat().some((each) => named.includes(each))) return
+  const [found = 'missing', expected] = [claims[claim], audience].map((each) => JSON.stringify(each))
+  throw new InvalidToken(`"${claim}" is ${found}, but the issuer's audience is ${expected}`)
 }
 
 /** The unverified `iss`. Undefined if the secret is no JWT. */

@@ -7,7 +7,7 @@ import { isLoopbackHost } from './address.ts'
 export interface IssuerOptions {
   /** The exact `iss` of its tokens. The node finds the provider's keys there, by OpenID discovery. */
   readonly url: string
-  /** A token's `aud` must contain this value, or one of these. */
+  /** A token's `aud` must contain this value, or one of these. In Cognito's access tokens, `client_id` takes its place. */
   readonly audience: string | readonly string[]
   /** The URL of the provider's keys. With it, `url` is never called. Default: found by discovery. */
   readonly jwksUrl?: string | undefined

@@ -1,4 +1,5 @@
 /** The verification of providers' tokens and the cache of their keys, against a provider on loopback, in virtual time. */
+import { generateKeyPairSync } from 'node:crypto'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { createServer, globalAgent } from 'node:https'
@@ -73,6 +74,15 @@ describe('a token', () => {
     expect(fetches()).toBe(1)
   })
 
+  it('of Cognito has its audience in client_id, unless it has an aud or is no access token', async () => {
+    const { provider, verify } = await started()
+    const access = { aud: undefined, client_id: 'meshmq', token_use: 'access' }
+    expect(await verify(provider.token(access))).toMatchObject({ subject: 'ann' })
+    await expect(verify(provider.token({ ...access, client_id: 'wiki' }))).rejects.toThrow('"client_id" is "wiki"')
+    await expect(verify(provider.token({ ...access, aud: 'wiki' }))).rejects.toThrow('"aud" is "wiki"')
+    await expect(verify(provider.token({ ...access, token_use: undefined }))).rejects.toThrow('"aud" is missing')
+  })
+
   it('supplies no key and no address', async () => {
     const { provider, verify } = await started()
     const other = await IdentityProvider.start()
@@ -92,6 +102,35 @@ describe('a token', () => {
 })
 
 describe('the keys', () => {
+  it('may be listed twice, or share an id', async () => {
+    const provider = await IdentityProvider.start()
+    const [first, second, foreign] = [newKey(), newKey(), newKey()].map((key) => ({ ...key, kid: 'same' }))
+    provider.keys = [first!, first!, second!]
+    const { verify } = open(provider)
+    for (const key of [first!, second!]) {
+      expect(await verify(provider.token({}, { key, seconds: -99 }))).toMatchObject({ subject: 'ann' })
+      await expect(verify(provider.token({ exp: undefined }, { key }))).rejects.toThrow('"exp"')
+      await expect(verify(provider.token({ aud: 'other' }, { key }))).rejects.toThrow('"aud"')
+    }
+    await expect(verify(provider.token({}, { key: foreign! }))).rejects.toThrow('signature')
+  })
+
+  it('cause a warning while none of them is usable', async () => {
+    const provider = await IdentityProvider.start()
+    const { publicKey, privateKey } = provider.keys[0]!
+    const short = generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey
+    const [own, ...others] = [publicKey, privateKey, short].map((key) => key.export({ format: 'jwk' }))
+    const unusable = [{ ...own, use: 'enc' }, { ...own, x: 'AA' }, { kty: 'oct', k: 'AA' }, ...others]
+    let keys: object[] = unusable
+    provider.misbehave = (response) => response.end(JSON.stringify({ keys }))
+    const { clock, issuers, problems } = open(provider, { jwksUrl: `${provider.url}/keys` })
+    await eventually(() => expect(issuers.warnings()).toEqual([expect.stringContaining('no key of the issuer corp')]))
+    expect([issuers.status()[0]!.isFailing, problems]).toEqual([true, [expect.stringContaining('signing key')]])
+    keys = [...unusable, own!]
+    await clock.advance(30_000)
+    await eventually(() => expect(issuers.warnings()).toEqual([]))
+  })
+
   it('follow a rotation at once, and a withdrawn key ends even a cached token', async () => {
     const { provider, clock, verify } = await started()
     const old = provider.token()

@@ -82,29 +82,64 @@ export function issuerOfRule(rule: string): string {
 export function matchesRule(rule: string, identity: Identity): boolean {
   const parsed = parseRule(rule)
   if (typeof parsed === 'string' || parsed.issuer !== identity.issuer) return false
-  return parsed.conditions.every(({ claim, value }) => claimValues(identity, claim).includes(value))
+  const nested = parsed.conditions.filter(({ claim }) => claim.includes('.'))
+  return (
+    parsed.conditions.every(({ claim, value }) => claimValues(identity, claim).includes(value)) &&
+    holdTogether(identity.claims, nested)
+  )
 }
 
 /** The values with which a condition on this claim matches the identity. */
 export function claimValues({ issuer, claims }: Identity, claim: string): string[] {
   // Many providers let people enter any address. Some, such as Amazon Cognito, send the flag as a string.
   const needsFlag = claim === 'email' && issuer !== CERTIFICATE_ISSUER
-  if (needsFlag && textOf(lookUp(claims, 'email_verified')) !== 'true') return []
-  const found = lookUp(claims, claim)
-  if (SCOPE_CLAIMS.includes(claim) && typeof found === 'string') return found.split(' ')
-  return (Array.isArray(found) ? found : [found]).flatMap((each) => textOf(each) ?? [])
+  if (needsFlag && textOf(claims.email_verified) !== 'true') return []
+  const whole = claims[claim]
+  if (SCOPE_CLAIMS.includes(claim) && typeof whole === 'string') return whole.split(' ')
+  return textsOf(lookUp(claims, claim)?.values ?? [])
 }
 
-/** Follows a dotted path into objects. Names may contain dots themselves, so the longest name is tried first. */
-function lookUp(object: unknown, path: string): unknown {
+/** The values at a dotted path, and the name in the outermost object that leads to them. */
+interface Found {
+  readonly name: string
+  readonly values: readonly unknown[]
+}
+
+/**
+ * Follows a dotted path into objects and lists of objects. Names may contain dots themselves, so the longest name is
+ * tried first.
+ */
+function lookUp(object: unknown, path: string): Found | undefined {
   if (!isObject(object)) return undefined
-  if (Object.hasOwn(object, path)) return object[path]
+  if (Object.hasOwn(object, path)) return { name: path, values: [object[path]] }
   for (let dot = path.lastIndexOf('.'); dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
     const name = path.slice(0, dot)
-    const found = Object.hasOwn(object, name) ? lookUp(object[name], path.slice(dot + 1)) : undefined
-    if (found !== undefined) return found
+    const elements = Object.hasOwn(object, name) ? [object[name]].flat() : []
+    const values = elements.flatMap((each) => lookUp(each, path.slice(dot + 1))?.values ?? [])
+    if (values.length > 0) return { name, values }
   }
   return undefined
+}
+
+/**
+ * Whether the conditions hold, and those that lead into the same list all hold in one of its objects. Otherwise a scope
+ * that is granted for one resource would count for another.
+ */
+function holdTogether(object: unknown, conditions: readonly TrustCondition[]): boolean {
+  const inner = new Map<string, TrustCondition[]>()
+  for (const { claim, value } of conditions) {
+    const found = lookUp(object, claim)
+    if (found === undefined || !textsOf(found.values).includes(value)) return false
+    const { name } = found
+    if (name !== claim) inner.set(name, [...(inner.get(name) ?? []), { claim: claim.slice(name.length + 1), value }])
+  }
+  return [...inner].every(([name, rest]) =>
+    [(object as Identity['claims'])[name]].flat().some((each) => holdTogether(each, rest)),
+  )
+}
+
+function textsOf(values: readonly unknown[]): string[] {
+  return values.flat().flatMap((each) => textOf(each) ?? [])
 }
 
 function textOf(value: unknown): string | undefined {

@@ -144,7 +144,7 @@ function readPlain(message: string): Secret {
 
 /**
  * Parses the client's message of OAUTHBEARER (RFC 7628): a GS2 header, which may name a user, and pairs that each end
- * with U+0001. Pairs other than `auth` are extensions, which are ignored.
+ * with U+0001. Pairs other than `auth` are extensions. Most clients can name a user only in the extension `user`.
  */
 function readBearer(message: string): Secret {
   const [header = '', ...pairs] = message.split('\x01')
@@ -153,5 +153,6 @@ function readBearer(message: string): Secret {
   if (gs2 === null || token === undefined || !message.endsWith('\x01\x01')) {
     throw new MeshError('Unauthorized', 'the OAUTHBEARER message is malformed, or has no bearer token')
   }
-  return { user: (gs2[1] ?? '').replaceAll('=2C', ',').replaceAll('=3D', '='), password: token }
+  const extension = pairs.find((pair) => pair.startsWith('user='))?.slice('user='.length)
+  return { user: gs2[1]?.replaceAll('=2C', ',').replaceAll('=3D', '=') || extension || '', password: token }
 }

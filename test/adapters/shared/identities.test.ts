@@ -38,6 +38,17 @@ async function withProvider({ isDown = false } = {}) {
   return { provider, mesh, root, revokeFirst, amqp }
 }
 
+it("HTTP takes the largest token together with a proxy's cookies and groups", async () => {
+  const { provider, mesh, root } = await withProvider()
+  await root.admin.setUser('billing', { rights: { observe: true } })
+  const groups = 'g'.repeat(8_000)
+  const token = provider.token({ groups })
+  const headers = { authorization: `Bearer ${token}`, 'x-forwarded-access-token': token, 'x-forwarded-groups': groups }
+  const statusWith = async (cookie: string) =>
+    (await fetch(`${mesh.node('n1').url.replace('ws', 'http')}/status`, { headers: { ...headers, cookie } })).status
+  expect(await statusWith('c'.repeat(4 * token.length))).toBe(200)
+})
+
 describe('AMQP with a token', () => {
   it('believes the resolved user, and not the typed name', async () => {
     const { provider, root, amqp } = await withProvider()
@@ -119,6 +130,16 @@ describe('Kafka with a token', () => {
     expect(await logIn(renewed, bearer(provider.token({ sub: 'renewed' })))).toMatchObject(lifetime(601_000))
     await Promise.all([stale.closed, revokeFirst()])
     expect((await renewed.call('Metadata', { topics: [] })).brokers).toHaveLength(1)
+  })
+
+  it('chooses among several users by the extension `user`', async () => {
+    const { provider, mesh, root } = await withProvider()
+    await root.admin.setUser('readers', { trust: { 'corp:sub=ann': true } })
+    const message = bearer(provider.token())
+    expect(await logIn(await wireClientOf(mesh), message)).toMatchObject({ errorCode: 58 })
+    const extended = `${message.slice(0, -1)}cluster=a\x01user=readers\x01\x01`
+    expect(await logIn(await wireClientOf(mesh), extended)).toMatchObject({ errorCode: 0 })
+    expect(JSON.stringify(await root.admin.connections())).toContain('"user":"readers"')
   })
 
   it('refuses at once with error 58, also in a renewal, and takes no second handshake after a password', async () => {

@@ -99,3 +99,15 @@ it('Any text is refused or parses without loss, and no rule matches an identity 
   fc.assert(property, { numRuns: runs(10_000) })
   expect(valid).toBeGreaterThan(0)
 })
+
+it.each([
+  ['authorization.permissions.scopes=send', true],
+  ['authorization.permissions.scopes=delete', false],
+  ['authorization.permissions.rsname=bills&authorization.permissions.scopes=send&sub=ann', true],
+  ['authorization.permissions.scopes=read&authorization.permissions.scopes=send', true],
+  ['authorization.permissions.rsname=payroll&authorization.permissions.scopes=send', false],
+])('%s in a list of objects: %s', (conditions, matches) => {
+  const permissions = [null, { rsname: 'payroll', scopes: ['read'] }, { rsname: 'bills', scopes: ['read', 'send'] }]
+  const claims = { sub: 'ann', authorization: { permissions } }
+  expect(matchesRule(`corp:${conditions}`, { issuer: 'corp', claims })).toBe(matches)
+})
