@@ -1,19 +1,11 @@
-/** Calls for operators: settings of queues, and queries about all queues and the cluster. */
+/**
+ * `client.admin`: the documented methods for operators. A method is a single query, or calls the file of its topic in
+ * this folder.
+ */
 
-import { MeshError } from '../../wire/errors.ts'
 import { featureVersions } from '../../wire/features.ts'
-import type { ControlCommand } from '../../wire/frames/control.ts'
-import type {
-  BackupCursor,
-  BackupPart,
-  ConnectionPage,
-  QueryRequest,
-  QueueOverride,
-  QueuePage,
-  TopicRoute,
-  UserInfo,
-} from '../../wire/frames/queries.ts'
-import { type LimitName, type LimitUsage, limitProblem } from '../../wire/model/cluster-limits.ts'
+import type { ConnectionPage, QueueOverride, QueuePage, TopicRoute, UserInfo } from '../../wire/frames/queries.ts'
+import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
 import type { BucketCheck, BucketStatus } from '../../wire/model/management/bucket.ts'
@@ -24,33 +16,17 @@ import { type RedisUsage, residentPrefixesProblem } from '../../wire/model/manag
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../../wire/model/management/redis-keys.ts'
-import { checkPattern, checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
+import { checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
-import {
-  type ListedPolicy,
-  listedPolicyOf,
-  POLICY_FIELDS,
-  type Policy,
-  type PolicyName,
-  policyNameProblem,
-  policyProblem,
-} from '../../wire/model/policies/policy.ts'
-import { protectedPatternProblem } from '../../wire/model/protection.ts'
-import {
-  type ChangeableSettings,
-  type QueueSettingName,
-  queueSettings,
-  type SettingChanges,
-} from '../../wire/model/queue-settings.ts'
+import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
+import type { ChangeableSettings, SettingChanges } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag, wholeNumber } from '../base/option-values.ts'
-import { deeplyDefined, defined, type OptionRules, rejectUnknown } from '../base/options.ts'
-import { sleep } from '../base/timeouts.ts'
+import { defined, type OptionRules, rejectUnknown } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
-import { checkSetting } from '../queue/settings-diff.ts'
 import { readAllPages } from '../request/all-pages.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
@@ -59,20 +35,13 @@ import type { ReadFrom } from '../stream/read-options.ts'
 import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
 import { Store } from '../stream/store.ts'
 import { untilCounted } from '../stream/stream-calls.ts'
-import { type BackupOptions, BucketCalls, type CheckBucketOptions, type SetBucketOptions } from './bucket.ts'
-import { readDefinitions } from './definition-schema.ts'
-import {
-  type Definitions,
-  type DefinitionsDiff,
-  type DiffOptions,
-  type ExportOptions,
-  type ImportOptions,
-  readCluster,
-  withoutCredentials,
-} from './definitions.ts'
+import { type BackupOptions, readBackup, recordBackup } from './backup.ts'
+import { BucketCalls, type CheckBucketOptions, type SetBucketOptions } from './bucket.ts'
+import { runDiff, runExport, runImport } from './definition-calls.ts'
+import type { Definitions, DefinitionsDiff, DiffOptions, ExportOptions, ImportOptions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute } from './exchanges.ts'
 import { type GroupName, type GroupPageOptions, Groups } from './groups.ts'
-import { diffDefinitions, importDefinitions } from './import-definitions.ts'
+import { listLimits, setLimit } from './limits.ts'
 import { afterSkip, LinkRecords } from './links.ts'
 import {
   type ConnectionPageOptions,
@@ -83,7 +52,10 @@ import {
   readConnectionPageOptions,
   readQueuePageOptions,
 } from './listings.ts'
+import { listPolicies, removePolicy, setPolicy } from './policies.ts'
 import { listProblems, type ProblemsOptions } from './problems.ts'
+import { changeProtection, listProtectedPatterns } from './protection.ts'
+import { listQueueOverrides, setQueues, unsetQueues } from './queue-overrides.ts'
 import {
   type BullmqQueuesOptions,
   listBullmqQueues,
@@ -99,9 +71,6 @@ import {
   type VirtualHost,
   VirtualHosts,
 } from './virtual-hosts.ts'
-
-const BACKUP_TRIES_MAX = 5
-const BACKUP_RETRY_MS = 1_000
 
 /** Options of `admin.consumerGroups`. */
 export interface ConsumerGroupsOptions extends StatsOptions {
@@ -201,44 +170,25 @@ export class Admin {
    * If several overrides match a queue, the most specific one applies: a name before a pattern, then the pattern with
    * more fixed words, then the one that was set last.
    */
-  async setQueues(queues: string, settings: SettingChanges, options?: CallOptions): Promise<void> {
-    const names = changeableSettings()
-    rejectUnknown('setQueues', settings, names, 'second')
-    const given = Object.entries(deeplyDefined({ ...settings }))
-    if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
-    for (const [name, value] of given) checkSetting(name, value)
-    await this.#override(queues, Object.fromEntries(given), this.#session.signalOf('setQueues', options))
+  setQueues(queues: string, settings: SettingChanges, options?: CallOptions): Promise<void> {
+    return setQueues(this.#session, this.#settings, queues, settings, options)
   }
 
   /**
    * Removes the named overrides that `setQueues` set for the same name or pattern. Without `settings` it removes all.
    */
-  async unsetQueues(
-    queues: string,
-    settings?: readonly (keyof ChangeableSettings)[],
-    options?: CallOptions,
-  ): Promise<void> {
-    const known: readonly string[] = changeableSettings()
-    const unknown = settings?.find((name) => !known.includes(name))
-    if (unknown !== undefined) {
-      throw new MeshError('Validation', `unsetQueues knows no setting '${unknown}'; it knows ${known.join(', ')}`)
-    }
-    const given = settings === undefined ? null : Object.fromEntries(settings.map((name) => [name, null]))
-    await this.#override(queues, given, this.#session.signalOf('unsetQueues', options))
+  unsetQueues(queues: string, settings?: readonly (keyof ChangeableSettings)[], options?: CallOptions): Promise<void> {
+    return unsetQueues(this.#session, this.#settings, queues, settings, options)
   }
 
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
-  async queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
-    const signal = this.#session.signalOf('queueOverrides', options, { tolerates: 'all' })
-    await this.#untilInForce(featureVersions.overrides, 'settings by operators', signal)
-    return await this.#session.requests.query('overrides', { consistent: true }, { signal })
+  queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
+    return listQueueOverrides(this.#session, this.#settings, options)
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
-  async policies(options?: CallOptions): Promise<ListedPolicy[]> {
-    const signal = this.#session.signalOf('policies', options, { tolerates: 'all' })
-    await this.#untilInForce(featureVersions.policies, 'policies', signal)
-    return await this.#session.requests.query('policies', { consistent: true }, { signal })
+  policies(options?: CallOptions): Promise<ListedPolicy[]> {
+    return listPolicies(this.#session, this.#settings, options)
   }
 
   /**
@@ -246,23 +196,13 @@ export class Admin {
    * it, now or later. Requires `manage` or `policymaker`, or `admin` for an operator policy. A policy that forwards
    * messages also requires `queues` and `publish` for its whole virtual host.
    */
-  async setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf('setPolicy', options)
-    rejectUnknown('setPolicy', policy, POLICY_FIELDS)
-    rejectProblem(policyProblem(policy ?? {}))
-    const leftMs = await this.#untilInForce(featureVersions.policies, 'policies', signal)
-    await this.#session.publisher.command({ type: 'setPolicy', ...listedPolicyOf(policy) }, leftMs, undefined, signal)
+  setPolicy(policy: Policy, options?: CallOptions): Promise<void> {
+    return setPolicy(this.#session, this.#settings, policy, options)
   }
 
   /** Removes a policy. Rejects with `NotFound` if there is none. Requires the same permission as `setPolicy`. */
-  async removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf('removePolicy', options)
-    rejectUnknown('removePolicy', name, POLICY_FIELDS)
-    rejectProblem(policyNameProblem(name ?? {}))
-    const { policy, virtualHost, operator } = name
-    const leftMs = await this.#untilInForce(featureVersions.policies, 'policies', signal)
-    const command = { type: 'removePolicy', policy, ...defined({ virtualHost, operator }) } as const
-    await this.#session.publisher.command(command, leftMs, undefined, signal)
+  removePolicy(name: PolicyName, options?: CallOptions): Promise<void> {
+    return removePolicy(this.#session, this.#settings, name, options)
   }
 
   /**
@@ -364,21 +304,16 @@ export class Admin {
   }
 
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
-  async limits(options?: CallOptions): Promise<LimitUsage[]> {
-    const signal = this.#session.signalOf('limits', options, { tolerates: 'all' })
-    await this.#untilInForce(featureVersions.clusterLimits, 'limits that can be set', signal)
-    return await this.#session.requests.query('limits', { consistent: true }, { signal })
+  limits(options?: CallOptions): Promise<LimitUsage[]> {
+    return listLimits(this.#session, this.#settings, options)
   }
 
   /**
    * Sets a limit of the cluster, or restores its default if `value` is null. A value below the present use refuses new
    * items, and removes none. Requires the permission `admin`.
    */
-  async setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf('setLimit', options, { tolerates: 'all' })
-    rejectProblem(limitProblem(name, value))
-    const leftMs = await this.#untilInForce(featureVersions.clusterLimits, 'limits that can be set', signal)
-    await this.#session.publisher.command({ type: 'setLimit', limit: name, value }, leftMs, undefined, signal)
+  setLimit(name: LimitName, value: number | null, options?: CallOptions): Promise<void> {
+    return setLimit(this.#session, this.#settings, name, value, options)
   }
 
   /**
@@ -386,25 +321,17 @@ export class Admin {
    * Deleting or purging one then fails with `Forbidden`, for every user. Requires the permission `admin`.
    */
   protect(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#changeProtection('protect', pattern, options)
+    return changeProtection(this.#session, this.#settings, 'protect', pattern, options)
   }
 
   /** Removes a protected pattern. Rejects with `NotFound` if there is no such pattern. Requires the permission `admin`. */
   unprotect(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#changeProtection('unprotect', pattern, options)
-  }
-
-  async #changeProtection(type: 'protect' | 'unprotect', pattern: string, options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf(type, options)
-    rejectProblem(protectedPatternProblem(pattern))
-    const leftMs = await this.#untilInForce(featureVersions.protectedNames, 'protected names', signal)
-    await this.#session.publisher.command({ type, pattern }, leftMs, undefined, signal)
+    return changeProtection(this.#session, this.#settings, 'unprotect', pattern, options)
   }
 
   /** Lists the protected patterns, sorted. Requires the permission `observe`. */
-  async protectedPatterns(options?: CallOptions): Promise<string[]> {
-    const signal = this.#session.signalOf('protectedPatterns', options)
-    return [...(await optionalQuery(this.#session.requests, 'protectedPatterns', { consistent: true }, signal))]
+  protectedPatterns(options?: CallOptions): Promise<string[]> {
+    return listProtectedPatterns(this.#session, options)
   }
 
   /**
@@ -512,36 +439,16 @@ export class Admin {
    * It fails if an object in the bucket is missing or damaged and no member has a copy, unless that loss was accepted, or
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
-  async *backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-    const signal = this.#session.signalOf('backup', options, {
-      known: ['refer', 'acceptLoss', 'signal'],
-      tolerates: 'all',
-    })
-    const refer = flag('refer', options?.refer, false)
-    const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
-    await this.#untilInForce(featureVersions.backups, "'backup'", signal)
-    let cursor: BackupCursor | undefined
-    do {
-      const query = {
-        consistent: cursor === undefined,
-        ...(cursor && { place: cursor }),
-        ...(refer && { refer }),
-        ...(acceptLoss && { acceptLoss }),
-      }
-      const part = await this.#backupPart(query, signal)
-      if (part.bytes.length > 0) yield part.bytes
-      cursor = part.next
-    } while (cursor !== undefined)
+  backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
+    return readBackup(this.#session, this.#settings, options)
   }
 
   /**
    * Records the present time as that of the last successful backup, which the status and the metrics show. Call it when
    * a backup is verified and stored, as `meshmq backup` does. Requires the permission `admin`.
    */
-  async recordBackup(options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf('recordBackup', options)
-    const leftMs = await this.#untilInForce(featureVersions.backupTimes, "'recordBackup'", signal)
-    await this.#session.publisher.command({ type: 'recordBackup' }, leftMs, undefined, signal)
+  recordBackup(options?: CallOptions): Promise<void> {
+    return recordBackup(this.#session, this.#settings, options)
   }
 
   /** Lists all users, without their secrets. Requires the permission `admin`. */
@@ -580,15 +487,8 @@ export class Admin {
    * overrides, policies, and users with their password hashes. The result can be stored as JSON, and passed to
    * `importDefinitions`.
    */
-  async exportDefinitions(options?: ExportOptions): Promise<Definitions> {
-    const signal = this.#session.signalOf('exportDefinitions', options, {
-      known: ['credentials', 'signal'],
-      tolerates: 'all',
-    })
-    const hasCredentials = flag('credentials', options?.credentials, true)
-    await this.#untilInForce(featureVersions.backups, 'definitions', signal)
-    const cluster = await readCluster(this.#session, signal)
-    return hasCredentials ? cluster.definitions : withoutCredentials(cluster)
+  exportDefinitions(options?: ExportOptions): Promise<Definitions> {
+    return runExport(this.#session, this.#settings, options)
   }
 
   /**
@@ -596,11 +496,8 @@ export class Admin {
    * would refuse the import, and with `Precondition` for a change that an import cannot make, such as fewer partitions.
    * Requires the permission `admin`, and the permissions of the import.
    */
-  async diffDefinitions(definitions: Definitions, options?: DiffOptions): Promise<DefinitionsDiff> {
-    const signal = this.#session.signalOf('diffDefinitions', options, { known: ['prune', 'signal'] })
-    const checked = readDefinitions(definitions)
-    await this.#untilInForce(featureVersions.backups, 'definitions', signal)
-    return await diffDefinitions(checked, this.#session, this.#settings, { prune: options?.prune, signal })
+  diffDefinitions(definitions: Definitions, options?: DiffOptions): Promise<DefinitionsDiff> {
+    return runDiff(this.#session, this.#settings, definitions, options)
   }
 
   /**
@@ -608,16 +505,8 @@ export class Admin {
    * invalid, or the cluster would reject a part of them, the call rejects before anything is changed. The call is
    * idempotent: repeat it after an error with the outcome `unknown`, such as a lost connection.
    */
-  async importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
-    const signal = this.#session.signalOf('importDefinitions', options, {
-      known: ['dryRun', 'prune', 'onPlan', 'signal'],
-    })
-    const { dryRun, prune, onPlan } = options ?? {}
-    if (onPlan !== undefined && typeof onPlan !== 'function')
-      throw new MeshError('Validation', 'onPlan must be a function')
-    const checked = readDefinitions(definitions)
-    await this.#untilInForce(featureVersions.backups, 'definitions', signal)
-    await importDefinitions(checked, this.#session, this.#settings, { dryRun, prune, onPlan, signal })
+  importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
+    return runImport(this.#session, this.#settings, definitions, options)
   }
 
   /**
@@ -635,42 +524,7 @@ export class Admin {
     )
   }
 
-  /** The query is idempotent, so it is retried if a slow disk causes a timeout. */
-  async #backupPart(query: QueryRequest<'backup'>, signal: AbortSignal | undefined): Promise<BackupPart> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await this.#session.requests.query('backup', query, { signal })
-      } catch (error) {
-        if (!(error instanceof MeshError) || tries === BACKUP_TRIES_MAX) throw error
-        // A backup query fails with Overloaded while the bucket is slow or failing, so pause before the retry.
-        if (error.code === 'Overloaded') await sleep(this.#session.clock, BACKUP_RETRY_MS, signal)
-        else if (error.code !== 'Timeout') throw error
-      }
-    }
-  }
-
-  async #override(
-    queues: string,
-    settings: Extract<ControlCommand, { type: 'overrideSettings' }>['settings'],
-    signal: AbortSignal | undefined,
-  ) {
-    checkPattern(queues)
-    const versions = Object.keys(settings ?? {}).map((name) => queueSettings[name as QueueSettingName].machineVersion)
-    const leftMs = await this.#untilInForce(
-      Math.max(featureVersions.overrides, ...versions),
-      'settings by operators',
-      signal,
-    )
-    const command = { type: 'overrideSettings', queues, settings } as const
-    await this.#session.publisher.command(command, leftMs, undefined, signal)
-  }
-
   #untilInForce(version: number, feature: string, signal: AbortSignal | undefined): Promise<number> {
     return this.#session.machineVersion.until(version, feature, this.#settings.publishTimeoutMs, signal)
   }
-}
-
-function changeableSettings(): (keyof ChangeableSettings)[] {
-  const names = Object.keys(queueSettings) as QueueSettingName[]
-  return names.filter((name) => !queueSettings[name].isFixed) as (keyof ChangeableSettings)[]
 }

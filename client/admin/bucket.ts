@@ -48,14 +48,6 @@ export interface CheckBucketOptions extends CallOptions {
   readonly full?: boolean | undefined
 }
 
-/** The options of `admin.backup`. */
-export interface BackupOptions extends CallOptions {
-  /** Leaves offloaded segments in the bucket. The backup is then valid for the bucket's `deleteAfterMs`. Default: false. */
-  readonly refer?: boolean | undefined
-  /** Makes the backup even if objects in the bucket are lost or damaged, and no member has a copy. Default: false. */
-  readonly acceptLoss?: boolean | undefined
-}
-
 export class BucketCalls {
   readonly #session: Session
   readonly #timeoutMs: number

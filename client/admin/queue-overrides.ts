@@ -1,0 +1,88 @@
+/** Sets, removes and lists the settings with which operators override those of queues. */
+
+import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { QueueOverride } from '../../wire/frames/queries.ts'
+import { checkPattern } from '../../wire/model/name-checks.ts'
+import {
+  type ChangeableSettings,
+  type QueueSettingName,
+  queueSettings,
+  type SettingChanges,
+} from '../../wire/model/queue-settings.ts'
+import type { CallOptions } from '../base/abort.ts'
+import type { Settings } from '../base/connect-options.ts'
+import { deeplyDefined, rejectUnknown } from '../base/options.ts'
+import { checkSetting } from '../queue/settings-diff.ts'
+import type { Session } from '../session.ts'
+
+export async function setQueues(
+  session: Session,
+  settings: Settings,
+  queues: string,
+  changes: SettingChanges,
+  options?: CallOptions,
+): Promise<void> {
+  const names = changeableSettings()
+  rejectUnknown('setQueues', changes, names, 'second')
+  const given = Object.entries(deeplyDefined({ ...changes }))
+  if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
+  for (const [name, value] of given) checkSetting(name, value)
+  await override(session, settings, queues, Object.fromEntries(given), session.signalOf('setQueues', options))
+}
+
+export async function unsetQueues(
+  session: Session,
+  settings: Settings,
+  queues: string,
+  changes?: readonly (keyof ChangeableSettings)[],
+  options?: CallOptions,
+): Promise<void> {
+  const known: readonly string[] = changeableSettings()
+  const unknown = changes?.find((name) => !known.includes(name))
+  if (unknown !== undefined) {
+    throw new MeshError('Validation', `unsetQueues knows no setting '${unknown}'; it knows ${known.join(', ')}`)
+  }
+  const given = changes === undefined ? null : Object.fromEntries(changes.map((name) => [name, null]))
+  await override(session, settings, queues, given, session.signalOf('unsetQueues', options))
+}
+
+export async function listQueueOverrides(
+  session: Session,
+  settings: Settings,
+  options?: CallOptions,
+): Promise<QueueOverride[]> {
+  const signal = session.signalOf('queueOverrides', options, { tolerates: 'all' })
+  await session.machineVersion.until(
+    featureVersions.overrides,
+    'settings by operators',
+    settings.publishTimeoutMs,
+    signal,
+  )
+  return await session.requests.query('overrides', { consistent: true }, { signal })
+}
+
+async function override(
+  session: Session,
+  settings: Settings,
+  queues: string,
+  changes: Extract<ControlCommand, { type: 'overrideSettings' }>['settings'],
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  checkPattern(queues)
+  const versions = Object.keys(changes ?? {}).map((name) => queueSettings[name as QueueSettingName].machineVersion)
+  const leftMs = await session.machineVersion.until(
+    Math.max(featureVersions.overrides, ...versions),
+    'settings by operators',
+    settings.publishTimeoutMs,
+    signal,
+  )
+  const command = { type: 'overrideSettings', queues, settings: changes } as const
+  await session.publisher.command(command, leftMs, undefined, signal)
+}
+
+function changeableSettings(): (keyof ChangeableSettings)[] {
+  const names = Object.keys(queueSettings) as QueueSettingName[]
+  return names.filter((name) => !queueSettings[name].isFixed) as (keyof ChangeableSettings)[]
+}
