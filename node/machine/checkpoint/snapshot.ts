@@ -7,7 +7,7 @@
  * queues that wait for dispatch. Maps keyed by generated ids are in id order anyway.
  */
 
-import type { UnkeyedSnapshot } from '../backlog/backlog.ts'
+import type { UnkeyedSnapshot } from '../backlog/backlog-snapshot.ts'
 import { LiveMessages } from '../entry/live-messages.ts'
 import { type BootState, type Consumer, type Queue, type Session, type State, workSubjects } from '../state/state.ts'
 import { SnapshotSteps, type Snapshotting } from './snapshot-steps.ts'

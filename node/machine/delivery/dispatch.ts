@@ -14,6 +14,14 @@ import {
   withSqsReceive,
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
+import {
+  hasRetry,
+  hasUnordered,
+  isRetryNext,
+  takeFollowing,
+  takeForSqsReceive,
+  takeRetry,
+} from '../backlog/sqs-order.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import { trackDeliveries } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -206,7 +214,7 @@ export function isDispatchable(state: State, queue: Queue): boolean {
  * in flight. Returns undefined if there is no such receive or message.
  */
 function retryingReceive({ sqsReceives, backlog, policy }: Queue): Consumer | undefined {
-  return sqsReceives !== undefined && backlog.hasRetry && policy?.singleActive !== true
+  return sqsReceives !== undefined && hasRetry(backlog) && policy?.singleActive !== true
     ? sqsReceives.retrying.first
     : undefined
 }
@@ -217,13 +225,15 @@ function retryingReceive({ sqsReceives, backlog, policy }: Queue): Consumer | un
  */
 function unorderedReceive(state: State, queue: Queue): Consumer | undefined {
   const receive = queue.sqsReceives?.unordered.first
-  return receive !== undefined && hasUnorderedReceives(state, queue) && queue.backlog.hasUnordered ? receive : undefined
+  return receive !== undefined && hasUnorderedReceives(state, queue) && hasUnordered(queue.backlog)
+    ? receive
+    : undefined
 }
 
 /** Removes up to `most` ready messages from the backlog for this consumer. SQS receives have their own order. */
 function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRange {
   if (!isSqsReceive) return queue.backlog.take(most, state.timeMs)
-  return queue.backlog.takeForSqsReceive(most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
+  return takeForSqsReceive(queue.backlog, most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
 }
 
 /** Whether the consumer has no deliveries and its channel has room, so that it can get a possible poison message. */
@@ -306,7 +316,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   const mayExpire = queue.expiry.slot >= 0
   while (used < budget && capacity > 0 && !(mayExpire && hasExpired(state, queue))) {
     const retrying = retryingReceive(queue)
-    const isRetry = retrying !== undefined && backlog.isRetryNext
+    const isRetry = retrying !== undefined && isRetryNext(backlog)
     const isInTurn = !isRetry && backlog.hasNext
     const consumer = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedReceive(state, queue)
     if (consumer === undefined) break
@@ -321,7 +331,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     const isAlone = consumer.next === consumer || queue.active === consumer
     let most = isAlone && retrying === undefined ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
-      const range = isRetry ? backlog.takeRetry(state.timeMs) : takeFor(state, consumer, most)
+      const range = isRetry ? takeRetry(backlog, state.timeMs) : takeFor(state, consumer, most)
       let delivered = deliver(state, batch, range, counts)
       if (consumer.batchesKeys) {
         delivered += deliverFollowing(
@@ -370,7 +380,7 @@ function deliverFollowing(
   const { consumer } = batch
   let delivered = 0
   while (delivered < most && creditOf(consumer) > 0 && !hasExpired(state, consumer.queue)) {
-    const range = consumer.queue.backlog.takeFollowing(first, state.timeMs, isRetry)
+    const range = takeFollowing(consumer.queue.backlog, first, state.timeMs, isRetry)
     if (range === undefined) break
     delivered += deliver(state, batch, range, counts)
   }

@@ -5,7 +5,7 @@
 
 import { limits } from '../../../wire/limits.ts'
 import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
-import { handleOf } from '../backlog/backlog.ts'
+import { handleOf } from '../backlog/message-handle.ts'
 import type { ErrorLocation } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'

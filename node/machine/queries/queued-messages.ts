@@ -1,6 +1,7 @@
 /** Describes individual messages of a queue, and finds messages by log position or, in a stream group, by offset. */
 import type { QueuedMessage, UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
-import { type DelayedSnapshot, handleOf } from '../backlog/backlog.ts'
+import type { DelayedSnapshot } from '../backlog/backlog-snapshot.ts'
+import { handleOf } from '../backlog/message-handle.ts'
 import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'

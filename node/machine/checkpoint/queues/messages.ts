@@ -2,7 +2,7 @@
  * The messages of queues in a checkpoint. There may be millions of rows, so they are written straight from the
  * backlog's lists, without the generic `table` codec. Each series of rows begins with the id of its queue.
  */
-import type { UnkeyedSnapshot } from '../../backlog/backlog.ts'
+import type { UnkeyedSnapshot } from '../../backlog/backlog-snapshot.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
 import type { KeyedSnapshot } from '../../backlog/keys/key-snapshots.ts'
 import type { MessagesSnapshot } from '../../backlog/message-fifo.ts'

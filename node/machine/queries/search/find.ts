@@ -1,6 +1,6 @@
 /** Finds one message in all queues, by its positions in the log. */
 import type { FoundCopy } from '../../../../wire/frames/queries.ts'
-import type { BacklogPart } from '../../backlog/backlog.ts'
+import type { BacklogPart } from '../../backlog/backlog-snapshot.ts'
 import type { DeadLetterRecord } from '../../backlog/message-metadata.ts'
 import type { MessageRange } from '../../backlog/order-key.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../../state/state.ts'

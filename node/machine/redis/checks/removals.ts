@@ -1,5 +1,7 @@
 /** Predicts what a transaction removes from lists, so that a full list accepts a transaction that does not make it grow. */
+
 import type { Operation } from '../../../../wire/redis/operations.ts'
+import { isPlainList } from '../../backlog/plain-list.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { kindOf, visibleKindOf } from '../commands/keys.ts'
 import { countThatFits, poppable } from '../commands/lists.ts'
@@ -50,7 +52,7 @@ function removalOf(
 
 function isPopAllowed(state: State, { name, backlog, pushedAt }: Queue, { end, to }: Operation<'pop'>): boolean {
   // A pop takes possible poison messages first. They do not count toward length limits, so popping them frees no room.
-  if (backlog.possiblePoison > 0 || (pushedAt === end && !backlog.isPlainList)) return false
+  if (backlog.possiblePoison > 0 || (pushedAt === end && !isPlainList(backlog))) return false
   return to === undefined || (to.name !== name && ['none', 'list'].includes(kindOf(state, to.name)))
 }
 

@@ -5,13 +5,15 @@
  * If the messages have ordering keys, only the first prediction is exact. The later messages are assumed to follow by
  * priority and age, although their keys are really served round robin.
  */
+
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
-import { handleOf } from '../../backlog/backlog.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
+import { handleOf } from '../../backlog/message-handle.ts'
 import { isPossiblePoison, roundedSize } from '../../backlog/message-metadata.ts'
 import { enqueuedAt, levelOf, type MessageRange, numberOf, partOf } from '../../backlog/order-key.ts'
+import { isPlainList, rangesFromBack } from '../../backlog/plain-list.ts'
 import { locate } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
 import { withEstimatedSize } from '../../state/size-estimate.ts'
@@ -69,7 +71,7 @@ export function takenElements({ state, frame, message }: WriteScope, operations:
 /** Returns the element that a pop at this end would take. Undefined if the list is empty, or is not a plain list. */
 export function nextPopped(state: State, name: string, end: ListEnd): MessageHandle | undefined {
   const queue = kindOf(state, name) === 'list' ? state.queues.get(name)! : undefined
-  if (queue === undefined || listLength(queue) === 0 || !queue.backlog.isPlainList) return undefined
+  if (queue === undefined || listLength(queue) === 0 || !isPlainList(queue.backlog)) return undefined
   const [next] = queue.pushedAt === end ? fromBack(queue) : fromFront(queue)
   return next && handleOf(next)
 }
@@ -106,7 +108,7 @@ class PredictedList {
     const queue = this.#queue!
     this.#fromFront ??= fromFront(queue)
     this.#fromBack ??= fromBack(queue)
-    const messages = end === queue.pushedAt && queue.backlog.isPlainList ? this.#fromBack : this.#fromFront
+    const messages = end === queue.pushedAt && isPlainList(queue.backlog) ? this.#fromBack : this.#fromFront
     for (let next = messages.next(); !next.done; next = messages.next()) {
       const element = this.#take(next.value)
       if (element !== undefined) return element
@@ -162,5 +164,5 @@ function* fromFront(queue: Queue): Generator<MessageRange, void> {
 }
 
 function* fromBack({ backlog }: Queue): Generator<MessageRange, void> {
-  for (const range of backlog.fromBack()) for (let i = range.count - 1; i >= 0; i--) yield partOf(range, i, 1)
+  for (const range of rangesFromBack(backlog)) for (let i = range.count - 1; i >= 0; i--) yield partOf(range, i, 1)
 }

@@ -8,8 +8,9 @@ import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import type { Failure, Result } from '../../../../wire/redis/results.ts'
-import { handleOf } from '../../backlog/backlog.ts'
+import { handleOf } from '../../backlog/message-handle.ts'
 import { frontKey, type MessageRange, type OrderKey, partOf } from '../../backlog/order-key.ts'
+import { isPlainList, rangesFromFront, takeLast } from '../../backlog/plain-list.ts'
 import { partitionPoint } from '../../base/binary-search.ts'
 import { BLOCKED_NAMES_MAX } from '../../base/constants.ts'
 import { mergeQueueDefaults } from '../../commands/defaults.ts'
@@ -152,7 +153,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     const queue = state.queues.get(name)!
     const isFromBack = queue.pushedAt === end
     if (listLength(queue) > 0 && isFromBack && !rules.usesBothListEnds) return wrongEnd
-    if (listLength(queue) > 1 && isFromBack && !queue.backlog.isPlainList) return wrongEnd
+    if (listLength(queue) > 1 && isFromBack && !isPlainList(queue.backlog)) return wrongEnd
     if (max === 0 && listLength(queue) > 0) return { name, logRanges: [] }
     if (poppable(state, queue) === 0) continue
     if (!isFromBack && rules.usesBothListEnds)
@@ -184,7 +185,7 @@ function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): 
   const popped: MessageRange[] = []
   for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
     const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
-    const last = isFromBack && backlog.isPlainList ? backlog.takeLast() : undefined
+    const last = isFromBack && isPlainList(backlog) ? takeLast(backlog) : undefined
     const range = last ?? (backlog.possiblePoison > 0 ? backlog.takePossiblePoison() : backlog.take(most, state.timeMs))
     backlog.release(range.metadata, range.count)
     countDelivered(state, queue, range.count)
@@ -252,12 +253,12 @@ function lrangePart(queue: Queue, { start, stop }: Operation<'peek'>) {
  * Bounds the work of a read. Only a plain list can skip to a position. Any other queue keeps its messages in several
  * lists, which must be merged from the front.
  */
-function lrangeRefusal({ rules }: State, first: number, end: number, isPlainList: boolean): string | undefined {
+function lrangeRefusal({ rules }: State, first: number, end: number, isPlain: boolean): string | undefined {
   const max = limits.peekedMessagesMax
   if (end <= max) return undefined
   const onlyOldest = `only the oldest ${max} messages of a list can be read in place`
   if (!rules.readsListsAtAnyDepth) return onlyOldest
-  if (!isPlainList) return `${onlyOldest} while it has messages with priorities, keys, TTLs or failures`
+  if (!isPlain) return `${onlyOldest} while it has messages with priorities, keys, TTLs or failures`
   return end - first > max ? `only ${max} messages of a list can be read in place by one command` : undefined
 }
 
@@ -266,13 +267,13 @@ export function lrange({ state }: ReadScope, operation: Operation<'peek'>): Resu
   if (kind !== 'list') return kind === 'none' ? { messages: [] } : wrongKind
   const queue = state.queues.get(operation.name)!
   const { first, end, isReversed } = lrangePart(queue, operation)
-  const { isPlainList } = queue.backlog
-  const refusal = lrangeRefusal(state, first, end, isPlainList)
+  const isPlain = isPlainList(queue.backlog)
+  const refusal = lrangeRefusal(state, first, end, isPlain)
   if (refusal !== undefined) return rejected(limitExceeded(refusal))
   if (end === 0) return { messages: [] }
   const messages: MessageHandle[] = []
-  let number = isPlainList ? first : 0
-  for (const range of isPlainList ? queue.backlog.after(first) : oldestRanges(queue, end)) {
+  let number = isPlain ? first : 0
+  for (const range of isPlain ? rangesFromFront(queue.backlog, first) : oldestRanges(queue, end)) {
     const last = Math.min(range.count, end - number)
     for (let i = Math.max(0, first - number); i < last; i++) messages.push(handleOf(partOf(range, i, 1)))
     number += range.count

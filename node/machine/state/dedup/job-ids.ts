@@ -10,7 +10,7 @@
  */
 import { type FlowJobState, flowJobStates } from '../../../../wire/model/flow.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
-import { handleOf } from '../../backlog/backlog.ts'
+import { handleOf } from '../../backlog/message-handle.ts'
 import { type MessageRange, partOf } from '../../backlog/order-key.ts'
 import { Subtotal } from '../../base/tally.ts'
 import type { DedupAccounts } from './accounts.ts'
