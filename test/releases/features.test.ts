@@ -15,6 +15,7 @@ import { LoopbackMesh } from '../integration/mesh.ts'
 import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { IdentityProvider } from '../support/identity-provider.ts'
 import { loadObjects } from './objects.ts'
 import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
 import { expectProtocolsContinue } from './protocol-rules.ts'
@@ -24,6 +25,7 @@ import { newestOrAll, releasesFrom } from './releases.ts'
 import { expectVersion6Continues, type Version6Report, waitForUploads } from './version-6-rules.ts'
 import { CLERK, readVersion6State } from './version-6-state.ts'
 import { expectVersion7Continues, readVersion7State } from './version-7-state.ts'
+import { expectVersion9Continues, readVersion9State } from './version-9-state.ts'
 
 /** What the release reported about its data. */
 interface Report {
@@ -38,6 +40,8 @@ interface Report {
   readonly version6?: Version6Report
   /** From release 0.5.0 on. */
   readonly version7?: object
+  /** From release 0.7.0 on. */
+  readonly version9?: object
 }
 
 /** The data of a release, and the way in which a cluster got it. */
@@ -108,7 +112,8 @@ async function startSurroundings({ folder, objects }: Opened) {
 
 async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   const { report, late, objects, isRestored } = opened
-  const { protocols, version6, version7 } = report
+  const { protocols, version6, version7, version9 } = report
+  const provider = await IdentityProvider.start()
   const surroundings = version6 && (await startSurroundings(opened))
   const ports = () => mesh.node('n1').adapterPorts
   const clustersOf = (client: Client) => ({ client, ports: ports(), remote: surroundings!.remote, runLink })
@@ -116,6 +121,7 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     const optionsOf = (id: string) => ({
       ...(protocols && id === 'n1' && patientAdapterOptions()),
       bucket: surroundings?.bucket,
+      issuers: provider.issuers,
     })
     await Promise.all(mesh.ids.map((id) => mesh.startNode(id, optionsOf(id))))
     await mesh.ready()
@@ -124,6 +130,7 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     if (protocols) expect(await readProtocolState(client, ports(), protocols.issued)).toMatchObject(protocols.state)
     if (version6) expect(await readVersion6State(clustersOf(client), version6.issued)).toMatchObject(version6.state)
     if (version7) expect(await readVersion7State(ports())).toEqual(version7)
+    if (version9) expect(await readVersion9State(client, ports())).toEqual(version9)
     return client
   }
   const before = await start()
@@ -160,6 +167,10 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   await expectMove(client)
   if (protocols) await expectProtocolsContinue(client, ports(), protocols.issued)
   if (version7) await expectVersion7Continues(client, ports(), late.length > 0)
+  if (version9) {
+    const ann = await mesh.clientOf(undefined, { token: provider.token(), logger: false })
+    await expectVersion9Continues(ann, ports(), late.length > 0)
+  }
   if (version6 && surroundings) {
     const clerk = await mesh.clientOf(undefined, { ...CLERK, logger: false })
     const { store } = surroundings

@@ -29,6 +29,11 @@ export function patientAdapterOptions(ports: AdapterPorts = {}) {
   return { ...options, kafka: { ...options.kafka!, consumerSessionTimeoutMs: 1_800_000 } }
 }
 
+export async function withRedis<Result>(ports: AdapterPorts, use: (redis: Redis) => Promise<Result>): Promise<Result> {
+  const redis = new Redis({ host: '127.0.0.1', port: ports.redis!, password: TOKEN })
+  return use(redis).finally(() => redis.disconnect())
+}
+
 export async function connectProtocols(ports: AdapterPorts, key: AccessKey) {
   const aws = {
     endpoint: `http://127.0.0.1:${ports.sqs}`,

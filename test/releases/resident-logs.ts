@@ -1,10 +1,12 @@
 /**
  * Logs for the record of a machine version, with Redis's resident keys: random traffic, the exceptions that the workers
- * of job frameworks get at limits, and scripts at the limits of each kind of attempt.
+ * of job frameworks get at limits, scripts at the limits of each kind of attempt, groups in memory, HyperLogLogs, and
+ * what trust rules and protected names change for clients.
  */
 import { gzipSync } from 'node:zlib'
+import { HASHES } from '../machine/model/users.ts'
 import { Chooser } from '../machine/random/draws.ts'
-import { call, lpush, script } from '../machine/redis/resident/commands.ts'
+import { call, lpush, piece, script } from '../machine/redis/resident/commands.ts'
 import { residentScene } from '../machine/redis/resident/scene.ts'
 import { randomTraffic } from '../machine/redis/resident/traffic.ts'
 import { World } from '../machine/support/world.ts'
@@ -220,6 +222,70 @@ const scenarios: Record<string, (scene: Scene) => void> = {
       return 'others' in (attempt('long', script(wait!, call('GET value'), pause!, call('LPOP list'))) as object)
     }
     for (const before of [0, 100_000]) bisect(1, 400_000, (between) => namesBoth(before, between))
+  },
+  hyperLogLogs({ run }) {
+    const add = (key: string, count: number) => loop(count, `redis.call('PFADD', '${key}', i)`)
+    bisect(1, 4_000, (count) => (run('DEL a', add('a', count), 'STRLEN a') as number[])[2]! < 12_000)
+    run(add('dense', 4_000), add('sparse', 50))
+    for (const keys of ['a sparse', 'b sparse', 'c dense sparse']) run(`PFMERGE ${keys}`, `PFCOUNT ${keys}`)
+    run('PFCOUNT sparse', 'GET sparse', 'APPEND sparse x', 'PFADD sparse x', 'SET text a', 'PFCOUNT text')
+  },
+  groupsInMemory({ world, login }) {
+    const { run } = login('ann', { redisGroups: 2 })
+    const commands = [
+      ...['g', 'h', 'i'].map((group) => `XGROUP CREATE own.s ${group} 0 MKSTREAM`),
+      ...[1, 2, 3, 4].map((id) => `XADD own.s 1-${id} f v`),
+      ...['>', '0', '>'].map((id) => `XREADGROUP GROUP g a COUNT 2 STREAMS own.s ${id}`),
+      ...['XDEL own.s 1-2', 'XCLAIM own.s g b 0 1-1', 'XAUTOCLAIM own.s g c 0 0', 'XACK own.s g 1-3'],
+      ...['XGROUP SETID own.s h $', 'XGROUP DELCONSUMER own.s g c', 'XGROUP DESTROY own.s h'],
+    ]
+    for (const command of commands) {
+      world.advance(100)
+      run(script(call(command)), 'XINFO GROUPS own.s', 'XPENDING own.s g - + 9', 'XINFO STREAM own.s FULL')
+    }
+  },
+  conversionOfGroups({ machine, send, run }) {
+    const fill = (name: string, length: number) => {
+      send({ operations: [{ type: 'createGroup', name, group: 'g', creates: true }] })
+      for (let done = 0; done < length; done += 4_000) {
+        const count = Math.min(4_000, length - done)
+        send({ operations: [{ type: 'append', name, count, creates: true, id: `1-${done + 1}` }] })
+        send({ operations: [{ type: 'take', name, group: 'g', consumer: 'a', max: count, holds: true }] })
+      }
+    }
+    const convert = (name: string, ...items: string[]) =>
+      send(piece(name, { version: machine.redis.describe(name).version, type: 'stream', items }))
+    fill('short', 2)
+    convert('short', ...['1-1', '1-2'].flatMap((id) => [id, '2', 'f', 'v']))
+    run('XPENDING short g - + 9', 'XINFO GROUPS short')
+    fill('long', 10_001)
+    convert('long')
+    send({ operations: [{ type: 'acknowledge', name: 'long', group: 'g', ids: ['1-1'] }] })
+    convert('long')
+  },
+  protectedNames({ world, client, configure, send, push, convert }) {
+    for (const queue of ['p.idle', 'idle']) configure(queue, { expiresMs: 100 })
+    push('p.list', 3)
+    send({ operations: [{ type: 'createGroup', name: 'p.stream', group: 'g', creates: true }] })
+    for (const type of ['protect', 'unprotect'] as const) {
+      client.control({ type, pattern: 'p.#' })
+      world.advance(200)
+      convert('p.list', 0)
+      for (const name of ['p.list', 'p.stream']) send({ operations: [{ type: 'delete', name }] })
+      for (const type of ['purgeQueue', 'deleteQueue'] as const) client.control({ type, queue: 'p.idle' })
+    }
+  },
+  trustRules({ world, client, configure, push }) {
+    const rights = { queues: ['#'], publish: [], subscribe: [], respond: [], manage: false }
+    for (const rule of ['corp:groups=ops&sub=ann', 'k8s:sub=ann', 'corp:no rule'])
+      client.control({ type: 'setUser', user: 'ann', rights, trust: { [rule]: true } })
+    configure('jobs', {})
+    push('jobs', 2)
+    const ann = world.open({ user: 'ann', trusted: true })
+    ann.control({ type: 'setUser', user: 'ann', password: HASHES[0]! })
+    ann.control({ type: 'receive', queue: 'jobs', max: 1, waitMs: 0, visibilityTimeoutMs: 60_000 })
+    client.control({ type: 'setUser', user: 'ann', trust: { 'k8s:sub=ann': null } })
+    world.node({ type: 'detach', session: ann.session, epoch: ann.epoch, isRevoked: true })
   },
 }
 

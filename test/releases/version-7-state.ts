@@ -4,9 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { Redis } from 'ioredis'
 import type { Client } from '../../client/index.ts'
-import { type AdapterPorts, TOKEN } from './protocol-clients.ts'
+import { type AdapterPorts, withRedis } from './protocol-clients.ts'
 
 /** Changes keys of several types, with a result that depends on Lua's libraries. */
 const SCRIPT = `
@@ -19,11 +18,6 @@ const SCRIPT_SHA = createHash('sha1').update(SCRIPT).digest('hex')
 const COSTLY_SCRIPT = `for i = 1, 12000000 do end return redis.call('INCR', 'costly')`
 const ENDLESS_SCRIPT = `redis.call('DEL', 'runs') while true do end`
 const LATE_RUNS = 3
-
-async function withRedis<Result>(ports: AdapterPorts, use: (redis: Redis) => Promise<Result>): Promise<Result> {
-  const redis = new Redis({ host: '127.0.0.1', port: ports.redis!, password: TOKEN })
-  return use(redis).finally(() => redis.disconnect())
-}
 
 export async function writeVersion7State(client: Client, ports: AdapterPorts): Promise<void> {
   await withRedis(ports, async (redis) => {

@@ -17,6 +17,7 @@ import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clie
 import { readProtocolState, writeProtocolState } from './protocol-state.ts'
 import { readVersion6State, writeVersion6State } from './version-6-state.ts'
 import { readVersion7State, runScripts, writeVersion7State } from './version-7-state.ts'
+import { readVersion9State, writeLateVersion9State, writeVersion9State } from './version-9-state.ts'
 import { connect, end, pack, ready, runLink, startNode, target } from './writing.js'
 
 const HOUR_MS = 3_600_000
@@ -54,6 +55,7 @@ try {
   const clusters = { client, ports: PORTS, remote, runLink }
   const issuedInVersion6 = await writeVersion6State(clusters, store)
   await writeVersion7State(client, PORTS)
+  await writeVersion9State(client, PORTS)
   await leaveWorkUnderWay(client)
   rmSync(folder, { recursive: true, force: true })
   const told = {
@@ -65,12 +67,14 @@ try {
       bucket: { ...(await client.admin.bucketStatus()), members: undefined },
     },
     version7: await readVersion7State(PORTS),
+    version9: await readVersion9State(client, PORTS),
   }
   const referringBackup = await backupAt(cluster.n1, { refer: true })
   // A backup makes a checkpoint on its node.
   let backup
   for (const url of Object.values(cluster)) backup = await backupAt(url)
   await runScripts(PORTS)
+  await writeLateVersion9State(client, PORTS)
   await client.queue('late').send('after the backup')
   await Promise.all([...nodes, remoteNode].map((node) => end(node, 'SIGKILL')))
   for (const each of [client, remote]) void each.close()
