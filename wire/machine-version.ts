@@ -7,4 +7,4 @@
 /** The version of a cluster that was never upgraded, and of releases that do not report a version. */
 export const FIRST_MACHINE_VERSION = 3
 /** The newest version that this release supports. */
-export const MACHINE_VERSION = 9
+export const MACHINE_VERSION = 10

@@ -8,6 +8,7 @@ export const RELEASES = [
   { release: 'b61466cc', version: '0.4.0', machineVersion: 6 },
   { release: '83b3fad7', version: '0.5.0', machineVersion: 7 },
   { release: '60a3deff', version: '0.6.0', machineVersion: 8 },
+  { release: '6b67c119', version: '0.7.0', machineVersion: 9 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]
