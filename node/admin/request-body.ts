@@ -1,6 +1,7 @@
 /** Reads the bodies of HTTP requests, with one size limit for each body and one for all bodies together. */
 import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
+import { MemoryBudget } from '../base/memory-budget.ts'
 
 /**
  * The maximum number of bytes of bodies that a node holds at a time. Each body is copied several times on its way into
@@ -12,20 +13,20 @@ const SMALL_BYTES_MAX = 64 * 1024
 
 /** Counts the bytes of the bodies that are being read or handled. */
 export class BodyBudget {
-  #held = 0
+  readonly #held = new MemoryBudget(HELD_BYTES_MAX)
 
   /** Rejects with MeshError Overloaded if the body is not small and the node already holds too many bytes of bodies. */
   async withBody<T>(request: IncomingMessage, bytesMax: number, handle: (body: Buffer) => Promise<T>): Promise<T> {
     let own = 0
     const count = (bytes: number) => {
       own += bytes
-      this.#held += bytes
-      return own <= SMALL_BYTES_MAX || this.#held <= HELD_BYTES_MAX
+      this.#held.add(bytes)
+      return own <= SMALL_BYTES_MAX || this.#held.fits(0)
     }
     try {
       return await handle(await readBody(request, bytesMax, count))
     } finally {
-      this.#held -= own
+      this.#held.add(-own)
     }
   }
 }

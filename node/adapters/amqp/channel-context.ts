@@ -2,8 +2,8 @@
 
 import type { Client } from '../../../client/index.ts'
 import type { Namespace } from '../../../wire/model/virtual-host.ts'
+import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { Clock } from '../shared/adapter.ts'
-import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
 

@@ -4,7 +4,7 @@
  */
 import { viewOf } from '../../../wire/frame.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { MemoryBudget } from '../shared/memory-budget.ts'
+import type { MemoryBudget } from '../../base/memory-budget.ts'
 import { FrameType } from './codec/frame-reader.ts'
 
 /**

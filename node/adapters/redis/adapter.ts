@@ -2,10 +2,10 @@
 
 import type { Socket } from 'node:net'
 import { atMostEvery, backgroundClock, systemClock } from '../../base/clock.ts'
+import { MemoryBudget } from '../../base/memory-budget.ts'
 import { formatHostPort, type HostPort } from '../../config/address.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { keepAdvertised, requireAdvertised } from '../shared/advertise.ts'
-import { MemoryBudget } from '../shared/memory-budget.ts'
 import { listClients } from './client-list.ts'
 import type { Services } from './command.ts'
 import { RedisConnection } from './connection.ts'

@@ -3,10 +3,10 @@
  * client can add these faster than the memory alarm reacts, so they also share a budget at each node.
  */
 
+import { MemoryBudget } from '../../base/memory-budget.ts'
 import { memoryError } from '../../keyspace/base/errors.ts'
 import { ErrorReply } from '../../keyspace/base/replies.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
-import { MemoryBudget } from '../shared/memory-budget.ts'
 import type { Connection } from './command.ts'
 
 /** A third of a heap of 2 GiB holds any transaction of 65,535 commands and 2^20 arguments, which earlier releases allow. */

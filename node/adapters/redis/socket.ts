@@ -6,8 +6,8 @@
  */
 import type { Socket } from 'node:net'
 import { systemClock } from '../../base/clock.ts'
+import type { MemoryBudget } from '../../base/memory-budget.ts'
 import { FramedSocket, type FramedSocketCallbacks } from '../shared/framed-socket.ts'
-import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { type DeferredArguments, type RequestLimits, RequestReader } from './codec/reader.ts'
 import type { ReplyWriter } from './codec/writer.ts'
 

@@ -6,12 +6,12 @@ import { type Access, type Credentials, FORMER_LOGIN } from '../../auth/access.t
 import { socketIdentity } from '../../auth/identity.ts'
 import type { ScramHash } from '../../auth/scram.ts'
 import { backgroundClock } from '../../base/clock.ts'
+import { MemoryBudget } from '../../base/memory-budget.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import type { AdapterHost, AdapterList, LoginOptions } from './adapter.ts'
 import { credentialsOf, type FormerLogin, type Login, type ScramLogin } from './login.ts'
-import { MemoryBudget } from './memory-budget.ts'
 import { RequestBudget } from './request-budget.ts'
 import { TcpServer } from './tcp-server.ts'
 

@@ -7,6 +7,7 @@
  */
 import { Deque } from '../../../wire/collections/deque.ts'
 import { nextTick } from '../../base/clock.ts'
+import { MemoryBudget } from '../../base/memory-budget.ts'
 
 /**
  * A connection may have this many bytes in progress outside the budget. So acknowledgements, heartbeats and lock
@@ -14,19 +15,13 @@ import { nextTick } from '../../base/clock.ts'
  */
 export const UNCOUNTED_BYTES_MAX = 32 * 1024
 
-export class RequestBudget {
-  readonly #bytesMax: number
+export class RequestBudget extends MemoryBudget {
   readonly #waiters = new Deque<() => void>()
-  #bytes = 0
   #isWaking = false
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
-  }
 
   /** Any request may begin while there is room, whatever its size. So small requests cannot starve a large one. */
   get hasRoom(): boolean {
-    return this.#bytes < this.#bytesMax && (this.#waiters.size === 0 || this.#isWaking)
+    return !this.isFull && (this.#waiters.size === 0 || this.#isWaking)
   }
 
   /** Call this only if there is no room. The callback must add its bytes before it returns. */
@@ -34,16 +29,15 @@ export class RequestBudget {
     this.#waiters.push(callback)
   }
 
-  /** Adds to the bytes in use. A negative number frees bytes. */
-  add(bytes: number): void {
-    const wasFull = this.#bytes >= this.#bytesMax
-    this.#bytes += bytes
-    if (wasFull && this.#bytes < this.#bytesMax) nextTick(() => this.#wake())
+  override add(bytes: number): void {
+    const wasFull = this.isFull
+    super.add(bytes)
+    if (wasFull && !this.isFull) nextTick(() => this.#wake())
   }
 
   #wake(): void {
     this.#isWaking = true
-    while (this.#waiters.size > 0 && this.#bytes < this.#bytesMax) this.#waiters.shift()!()
+    while (this.#waiters.size > 0 && !this.isFull) this.#waiters.shift()!()
     this.#isWaking = false
   }
 }

@@ -1,7 +1,7 @@
 /** Reads the body of a request, within its limits of size, time and memory. */
 import type { IncomingMessage } from 'node:http'
 import { backgroundClock } from '../../base/clock.ts'
-import type { MemoryBudget } from '../shared/memory-budget.ts'
+import type { MemoryBudget } from '../../base/memory-budget.ts'
 import { AwsError } from './codec/errors.ts'
 
 /** Has room for 1 MiB of messages even if JSON escapes each byte as six characters. */

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { FrameType } from '../../../node/adapters/amqp/codec/frame-reader.ts'
 import { LargeBodies } from '../../../node/adapters/amqp/large-bodies.ts'
-import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
+import { MemoryBudget } from '../../../node/base/memory-budget.ts'
 import { viewOf } from '../../../wire/frame.ts'
 
 const MIB = 1024 * 1024

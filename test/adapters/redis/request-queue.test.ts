@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { RequestQueue } from '../../../node/adapters/redis/request-queue.ts'
 import type { AdapterHost } from '../../../node/adapters/shared/adapter.ts'
-import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
 import { RequestBudget } from '../../../node/adapters/shared/request-budget.ts'
+import { MemoryBudget } from '../../../node/base/memory-budget.ts'
 
 it("All connections together parse about twice the node's budget, and none is starved", () => {
   const node = {

@@ -4,7 +4,7 @@
  */
 import { acksSize } from '../../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../../wire/limits.ts'
-import type { MemoryBudget } from '../../shared/memory-budget.ts'
+import type { MemoryBudget } from '../../../base/memory-budget.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { AmqpSettlement, Consumers, OpenDelivery } from './consumers.ts'
 import { detached, type Publication, type Publisher } from './publisher.ts'

@@ -1,7 +1,5 @@
-/**
- * A limit on bytes that many connections share. A connection that would exceed it stops reading until bytes are freed.
- */
-import { nextTick } from '../../base/clock.ts'
+/** A limit on bytes that many connections share. It only counts: each user decides what happens while it is full. */
+import { nextTick } from './clock.ts'
 
 export class MemoryBudget {
   readonly bytesMax: number
@@ -10,6 +8,14 @@ export class MemoryBudget {
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= this.bytesMax
   }
 
   /** While none of the budget is in use, any size fits, so that a body larger than the budget does not wait forever. */
