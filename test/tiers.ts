@@ -40,7 +40,7 @@ export type Project = 'in-memory' | 'processes' | 'isolated' | 'mocking'
 /** These need no port and no child process. All other files may use both. */
 const inMemory = words(`
   auth/ checkpointing/ client/ config/ core/ disk/ gateway/ listeners/ logging/ machine/ members/ memory/ net/ peers/
-  keyspace/ raft/ replica/ requests/ sim/ storage/ streams/ testing/ tidy tidy/ wire/
+  raft/ redis-keyspace/ replica/ requests/ sim/ storage/ streams/ testing/ tidy tidy/ wire/
   adapters/amqp/ack-timeouts adapters/amqp/codec adapters/amqp/definitions/ adapters/amqp/errors
   adapters/amqp/large-bodies adapters/amqp/local-replies adapters/amqp/login adapters/amqp/message
   adapters/amqp/queue-arguments adapters/amqp/unknown-arguments

@@ -1,6 +1,6 @@
 /**
  * Rewrites the Lua interpreter so that it is deterministic and bounded (ADR 65): it counts its work, limits its call
- * depth and its C stack, has one NaN and a fixed memory, and imports only the functions of node/keyspace/lua/vm.ts.
+ * depth and its C stack, has one NaN and a fixed memory, and imports only the functions of node/redis-keyspace/lua/vm.ts.
  */
 import { assemble, EMPTY, F64, I32, opcodes, Reader, sized, unsigned, vector } from './binary.js'
 import { listPatches } from './patches.js'

@@ -14,7 +14,7 @@ import { ReleaseError, run } from './programs.ts'
 import { record } from './record.ts'
 
 /** The folders with code that the state machine runs. */
-const FROZEN = ['node/machine', 'node/keyspace', 'wire', 'scripts/lua']
+const FROZEN = ['node/machine', 'node/redis-keyspace', 'wire', 'scripts/lua']
 
 const root = path.resolve(import.meta.dirname, '../..')
 const git = (...args: string[]): string => run(root, 'git', ...args)

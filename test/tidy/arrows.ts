@@ -96,19 +96,19 @@ export const areas: readonly Area[] = [
     packages: { node: ['node/logging/log-output.ts'], pino: ['node/logging/standard-logger.ts'] },
   },
   {
-    name: 'keyspace',
-    folder: 'node/keyspace',
+    name: 'redis-keyspace',
+    folder: 'node/redis-keyspace',
     may: ['wire'],
     layers: words('base values keyspace.ts lua commands .'),
     packages: {
-      node: ['node/keyspace/base', 'node/keyspace/values/message.ts', 'node/keyspace/lua'],
-      'sorted-btree': ['node/keyspace/values'],
+      node: ['node/redis-keyspace/base', 'node/redis-keyspace/values/message.ts', 'node/redis-keyspace/lua'],
+      'sorted-btree': ['node/redis-keyspace/values'],
     },
   },
   {
     name: 'machine',
     folder: 'node/machine',
-    may: ['wire', 'keyspace'],
+    may: ['wire', 'redis-keyspace'],
     layers: [
       // Flows have one folder, whose files belong to several layers.
       // The directory of a store counts the keys with which workers register.
@@ -164,7 +164,7 @@ export const areas: readonly Area[] = [
   nodeArea('bucket', 'machine storage peers streams', {
     packages: { node: ['node/bucket'], aws4: ['node/bucket/s3'], 'lz4-napi': ['node/bucket/object-format.ts'] },
   }),
-  nodeArea('gateway', 'ws keyspace machine record-batches net replica streams', { packages: { zod: ['node'] } }),
+  nodeArea('gateway', 'ws redis-keyspace machine record-batches net replica streams', { packages: { zod: ['node'] } }),
   nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',
@@ -206,7 +206,7 @@ export const areas: readonly Area[] = [
     ),
     packages: { node: ['node'], zod: ['node/adapters/sqs'] },
   },
-  { ...adapterArea, folder: 'node/adapters/redis', may: [...adapterArea.may, 'keyspace'] },
+  { ...adapterArea, folder: 'node/adapters/redis', may: [...adapterArea.may, 'redis-keyspace'] },
   { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
   nodeArea('offline', 'storage memory checkpointing backup core', { packages: { node: ['node'] } }),
   // Users' tests import this. Nothing else in the product may.
@@ -217,7 +217,7 @@ export const areas: readonly Area[] = [
   nodeArea(
     'server',
     'client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
-      'bucket keyspace adapter-shared adapter-list',
+      'bucket redis-keyspace adapter-shared adapter-list',
     {
       folder: 'node',
       packages: { node: ['node'], nanoid: ['node/server.ts'] },
@@ -266,8 +266,8 @@ export const areas: readonly Area[] = [
       'node/memory/heap-watch.ts': ['node/cli/process'],
       'node/memory/process-heap.ts': ['node/cli/local/start.ts', 'node/cli/process'],
       'node/adapters/amqp/definitions/translate.ts': ['node/cli/queues/definitions.ts'],
-      'node/keyspace/base/glob.ts': ['node/cli/migrate'],
-      'node/keyspace/base/names.ts': ['node/cli/migrate'],
+      'node/redis-keyspace/base/glob.ts': ['node/cli/migrate'],
+      'node/redis-keyspace/base/names.ts': ['node/cli/migrate'],
       'node/backup/peek.ts': ['node/cli/cluster/backup.ts'],
       'node/bucket/s3/client.ts': ['node/cli/cluster/backup-s3.ts'],
     },

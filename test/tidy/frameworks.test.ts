@@ -9,7 +9,7 @@ const FRAMEWORK = /celery|kombu|sidekiq|resque|huey|\brq\b|bullmq|dramatiq|larav
 const COUNTERS = ['node/machine/stream/key-directory.ts', 'node/machine/redis/resident/net-change.ts']
 
 const others = [...readSources().values()].filter(
-  ({ path }) => (isIn(path, 'node/machine') || isIn(path, 'node/keyspace')) && !isIn(path, FOLDER),
+  ({ path }) => (isIn(path, 'node/machine') || isIn(path, 'node/redis-keyspace')) && !isIn(path, FOLDER),
 )
 
 it('no other file of the machine or the keyspace names a framework', () => {
@@ -19,7 +19,7 @@ it('no other file of the machine or the keyspace names a framework', () => {
 
 it('the machine and the keyspace do not use the decoders, so a wrong guess harms only a page', () => {
   const core = [...readSources().values()].filter(
-    ({ path }) => isIn(path, 'node/machine') || isIn(path, 'node/keyspace'),
+    ({ path }) => isIn(path, 'node/machine') || isIn(path, 'node/redis-keyspace'),
   )
   const importers = core.filter((source) => importsOf(source).some(({ file = '' }) => isIn(file, 'wire/frameworks')))
   expect(importers.map(({ path }) => path)).toEqual([])

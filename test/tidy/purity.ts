@@ -6,7 +6,7 @@
 import ts from 'typescript'
 import { isIn, type Source, type Sources, where } from './sources.ts'
 
-const pureFolders = ['raft', 'wire', 'node/keyspace', 'node/machine']
+const pureFolders = ['raft', 'wire', 'node/redis-keyspace', 'node/machine']
 /** The only asynchronous file of raft/. It awaits only its ports. */
 const impure = ['raft/driver.ts']
 /** Port interfaces may have `Promise` in their types. Their callers are not pure. */
@@ -74,7 +74,7 @@ function isDeterministicMath(parent: ts.Node): boolean {
 
 function isAllowedType(source: Source, node: ts.Identifier): boolean {
   // The keyspace runs only in Node, and needs Buffer for Latin-1.
-  if (node.text === 'Buffer') return isIn(source.path, 'node/keyspace')
+  if (node.text === 'Buffer') return isIn(source.path, 'node/redis-keyspace')
   if (node.text === 'Date' && isDateWithoutClock(node.parent)) return true
   return node.text === 'Promise' && ts.isTypeReferenceNode(node.parent) && promisesInTypes.includes(source.path)
 }

@@ -10,7 +10,7 @@ import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
 /**
- * The first byte of a pipeline that has raw Redis commands (node/keyspace/section.ts). Other pipelines are MessagePack,
+ * The first byte of a pipeline that has raw Redis commands (node/redis-keyspace/section.ts). Other pipelines are MessagePack,
  * in which no value begins with this byte.
  */
 export const COMMANDS_MARK = 0xc1

@@ -5,9 +5,9 @@ import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { Condition, ListEnd, Operation, OperationType, RawCommand } from '../../../wire/redis/operations.ts'
 import type { Result } from '../../../wire/redis/results.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
-import type { Args } from '../../keyspace/base/arguments.ts'
-import type { Reply } from '../../keyspace/base/replies.ts'
-import type { KeyspaceCommand } from '../../keyspace/keyspace.ts'
+import type { Args } from '../../redis-keyspace/base/arguments.ts'
+import type { Reply } from '../../redis-keyspace/base/replies.ts'
+import type { KeyspaceCommand } from '../../redis-keyspace/keyspace.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { BudgetShare } from '../shared/request-budget.ts'
 import type { ClientDetails } from './client-details.ts'
@@ -204,7 +204,7 @@ interface CommandInfo {
   /** The positions of the first and the last key among the arguments. A negative position counts from the end. */
   readonly keys?: readonly [first: number, last: number, step?: number]
   /**
-   * The command's implementation in node/keyspace/, which the state machine runs on in-memory keys. A command that the
+   * The command's implementation in node/redis-keyspace/, which the state machine runs on in-memory keys. A command that the
    * adapter can answer by itself uses this implementation only inside MULTI.
    */
   readonly resident?: KeyspaceCommand

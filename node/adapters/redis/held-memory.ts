@@ -4,8 +4,8 @@
  */
 
 import { MemoryBudget } from '../../base/memory-budget.ts'
-import { memoryError } from '../../keyspace/base/errors.ts'
-import { ErrorReply } from '../../keyspace/base/replies.ts'
+import { memoryError } from '../../redis-keyspace/base/errors.ts'
+import { ErrorReply } from '../../redis-keyspace/base/replies.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Connection } from './command.ts'
 

@@ -1,16 +1,16 @@
 /**
- * Converts message bodies to Redis values; keyspace/values/message.ts does the reverse. This file parses the
+ * Converts message bodies to Redis values; node/redis-keyspace/values/message.ts does the reverse. This file parses the
  * MessagePack of Redis values by hand, because the general codec would not preserve them exactly.
  */
 
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
 import { bodyOffsetOf } from '../../../wire/message/raw-message.ts'
 import { argumentAt, headerEnd, Tag, Token, typeAt } from '../../../wire/values/tokens.ts'
-import type { Fields } from '../../keyspace/values/message.ts'
+import type { Fields } from '../../redis-keyspace/values/message.ts'
 import { convertMessage } from '../shared/body.ts'
 import { jsonOf } from '../shared/json.ts'
 
-export { type Fields, messageOfFields, messageOfString } from '../../keyspace/values/message.ts'
+export { type Fields, messageOfFields, messageOfString } from '../../redis-keyspace/values/message.ts'
 
 /** The field name under which Redis clients see the whole body of a stream message that is not an object. */
 const BODY = Buffer.from('body')

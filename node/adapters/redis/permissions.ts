@@ -5,10 +5,10 @@
 
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
 import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
-import { word } from '../../keyspace/base/arguments.ts'
-import { latin1Of } from '../../keyspace/base/bytes.ts'
-import { channelOf, nameOfKey } from '../../keyspace/base/names.ts'
-import { keysOf as residentKeysOf } from '../../keyspace/table.ts'
+import { word } from '../../redis-keyspace/base/arguments.ts'
+import { latin1Of } from '../../redis-keyspace/base/bytes.ts'
+import { channelOf, nameOfKey } from '../../redis-keyspace/base/names.ts'
+import { keysOf as residentKeysOf } from '../../redis-keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from './command.ts'
 
 /** For its keys, a command that is not listed here needs `read` if it is read-only, and otherwise `write`. */

@@ -1,6 +1,6 @@
 /** The counters of this node's Redis port, which INFO reports. They start at 0 when the node starts. */
-import type { Args } from '../../keyspace/base/arguments.ts'
-import { word } from '../../keyspace/base/arguments.ts'
+import type { Args } from '../../redis-keyspace/base/arguments.ts'
+import { word } from '../../redis-keyspace/base/arguments.ts'
 
 /** Scripts can make up error codes, so only this many are counted by name. */
 const ERROR_CODES_MAX = 128

@@ -1,7 +1,7 @@
 /** The errors for the commands of Redis that meshmq does not have. Each says what to use instead. */
-import { type Args, word } from '../../keyspace/base/arguments.ts'
-import { error, quoted } from '../../keyspace/base/errors.ts'
-import type { ErrorReply } from '../../keyspace/base/replies.ts'
+import { type Args, word } from '../../redis-keyspace/base/arguments.ts'
+import { error, quoted } from '../../redis-keyspace/base/errors.ts'
+import type { ErrorReply } from '../../redis-keyspace/base/replies.ts'
 
 const reasons: readonly (readonly [commands: RegExp, reason: string])[] = [
   [/^(FUNCTION|FCALL)/, 'meshmq has no functions; use EVAL and EVALSHA'],

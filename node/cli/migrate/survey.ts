@@ -4,7 +4,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { isLongName, nameOfKey } from '../../keyspace/base/names.ts'
+import { isLongName, nameOfKey } from '../../redis-keyspace/base/names.ts'
 import { retrying } from './connection.ts'
 import { classify } from './frameworks.ts'
 import { configureProbe, discarded, readProbe, refusalOf, writeProbe } from './probes.ts'

@@ -7,9 +7,9 @@ import { deliveredDestination } from '../../../wire/model/destination.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { runInSlices } from '../../base/time-slice.ts'
-import { encodeValue } from '../../keyspace/values/message.ts'
-import { bytesOf } from '../../keyspace/values/value.ts'
 import type { PlannedRange } from '../../machine/index.ts'
+import { encodeValue } from '../../redis-keyspace/values/message.ts'
+import { bytesOf } from '../../redis-keyspace/values/value.ts'
 
 const { topic, exchange } = deliveredDestination(storeDestination(VALUE_STORE))
 

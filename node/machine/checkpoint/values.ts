@@ -5,9 +5,9 @@
  *     value    begin type | item* | end
  *     item     number n | (part bytes)* string bytes
  */
-import type { Item } from '../../keyspace/values/collection.ts'
-import { itemsOf, ValueBuilder } from '../../keyspace/values/items.ts'
-import { typeOf, type Value, type ValueType } from '../../keyspace/values/value.ts'
+import type { Item } from '../../redis-keyspace/values/collection.ts'
+import { itemsOf, ValueBuilder } from '../../redis-keyspace/values/items.ts'
+import { typeOf, type Value, type ValueType } from '../../redis-keyspace/values/value.ts'
 import type { ChunkReader } from './format/chunk-reader.ts'
 import type { ChunkWriter } from './format/chunk-writer.ts'
 import { CheckpointFormatError, ensure, present } from './format/errors.ts'

@@ -7,7 +7,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import type { Values } from '../../keyspace/values/value.ts'
+import type { Values } from '../../redis-keyspace/values/value.ts'
 import { raisedLimit } from '../base/cluster-limits.ts'
 import {
   AGE_CHECK_MS_MIN,

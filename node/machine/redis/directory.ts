@@ -2,9 +2,9 @@
 
 import { defaults } from '../../../wire/limits.ts'
 import { DEFAULT_RESIDENT_PREFIXES, residentPrefixesProblem } from '../../../wire/model/management/keyspace.ts'
-import { latin1Of } from '../../keyspace/base/bytes.ts'
-import { bytesOfName, withoutDatabase } from '../../keyspace/base/names.ts'
-import { bytesOf, type Value } from '../../keyspace/values/value.ts'
+import { latin1Of } from '../../redis-keyspace/base/bytes.ts'
+import { bytesOfName, withoutDatabase } from '../../redis-keyspace/base/names.ts'
+import { bytesOf, type Value } from '../../redis-keyspace/values/value.ts'
 import { applyRedisLimit } from '../commands/limits.ts'
 import { type CommandResult, invalid } from '../commands/result.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'

@@ -2,7 +2,7 @@
 
 import { type GroupDelivery, IN_FLIGHT_LISTED_MAX, MEMBERS_LISTED_MAX } from '../../../wire/model/management/groups.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
-import { nameOfKey } from '../../keyspace/base/names.ts'
+import { nameOfKey } from '../../redis-keyspace/base/names.ts'
 import { precondition } from '../commands/result.ts'
 import type { GroupSource, GroupView } from '../queries/group-view.ts'
 import { wallOf } from '../queries/stats.ts'

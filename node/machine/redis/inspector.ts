@@ -1,8 +1,8 @@
 /** Read-only access to single Redis keys and to ranges of their names, for operators. It checks no permissions. */
 
 import type { RedisKey } from '../../../wire/model/management/redis-keys.ts'
-import { databaseOf } from '../../keyspace/base/names.ts'
-import { bytesOf, typeOf, type Value } from '../../keyspace/values/value.ts'
+import { databaseOf } from '../../redis-keyspace/base/names.ts'
+import { bytesOf, typeOf, type Value } from '../../redis-keyspace/values/value.ts'
 import { keyDirectoryOf, type State } from '../state/state.ts'
 import { type HashFilter, KeySelection } from '../stream/key-selection.ts'
 import { listLength, streamLength, visibleKindOf } from './commands/keys.ts'

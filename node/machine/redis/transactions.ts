@@ -12,7 +12,7 @@ import {
   type RedisTransaction,
 } from '../../../wire/redis/operations.ts'
 import type { CommandResults, PipelineResult, Result, Stop } from '../../../wire/redis/results.ts'
-import { OverBudget } from '../../keyspace/base/meter.ts'
+import { OverBudget } from '../../redis-keyspace/base/meter.ts'
 import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
 import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'

@@ -12,8 +12,8 @@ import {
   type QuotaUsage,
   USAGE_ADVICE,
 } from '../../../wire/model/quotas.ts'
-import type { GroupCounts } from '../../keyspace/values/stream-group.ts'
-import { NO_COUNTS } from '../../keyspace/values/stream-groups.ts'
+import type { GroupCounts } from '../../redis-keyspace/values/stream-group.ts'
+import { NO_COUNTS } from '../../redis-keyspace/values/stream-groups.ts'
 import type { Rejection } from './outcomes.ts'
 import { keyDirectoryOf, type Redrive, type State, type Stream } from './state.ts'
 

@@ -1,5 +1,5 @@
 /** The rows of a store or a compacted partition. */
-import type { Value } from '../../keyspace/values/value.ts'
+import type { Value } from '../../redis-keyspace/values/value.ts'
 import type { OffsetRow } from './offset-list.ts'
 
 export interface CompactedMessage {

@@ -3,9 +3,9 @@
  * restore builds them again.
  */
 
-import { DATABASES, databaseOf } from '../../keyspace/base/names.ts'
-import { GroupUsage, type StreamGroups } from '../../keyspace/values/stream-groups.ts'
-import { groupsIn, heapBytesOf, type Value } from '../../keyspace/values/value.ts'
+import { DATABASES, databaseOf } from '../../redis-keyspace/base/names.ts'
+import { GroupUsage, type StreamGroups } from '../../redis-keyspace/values/stream-groups.ts'
+import { groupsIn, heapBytesOf, type Value } from '../../redis-keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
 import { Tally } from '../base/tally.ts'
 import { REGISTRATION_KEY } from '../redis/frameworks/keys.ts'

@@ -2,7 +2,7 @@
  * An index of the Redis hashes that a reader of the state has asked for, so that it need not search all keys each time.
  * It is local to the node, and no rule of the machine reads it.
  */
-import type { Value } from '../../keyspace/values/value.ts'
+import type { Value } from '../../redis-keyspace/values/value.ts'
 import type { NameIndex } from './name-index.ts'
 
 /** Selects the resident hashes that have a matching name and this field. */

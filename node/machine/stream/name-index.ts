@@ -2,7 +2,7 @@
  * The key names of one Redis database, sorted by hash for SCAN and by name for KEYS. SCAN uses a hash as its cursor,
  * because a hash fits into a number, is the same on every node, and stays valid while keys come and go.
  */
-import { BTree } from '../../keyspace/values/ranked-tree.ts'
+import { BTree } from '../../redis-keyspace/values/ranked-tree.ts'
 
 /** Tree keys are hashes, shifted into the range of signed integers, which V8 stores without allocation. */
 const SHIFT = 2 ** 31

@@ -31,7 +31,7 @@ it(`A page and a scrape run as much code with ${MANY} keys as with 1000`, { time
     const { result } = await inspector.post('Profiler.takePreciseCoverage')
     return result
       .filter(({ url }) =>
-        /\/(node\/(machine|keyspace|gateway|admin|core|auth)|wire\/frameworks|sorted-btree)\//.test(url),
+        /\/(node\/(machine|redis-keyspace|gateway|admin|core|auth)|wire\/frameworks|sorted-btree)\//.test(url),
       )
       .flatMap(({ functions }) => functions.flatMap(({ ranges }) => ranges))
       .reduce((sum, { count }) => sum + count, 0)

@@ -1,8 +1,8 @@
 /** Members compare the results of scripts. */
 import { rmSync } from 'node:fs'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { engine } from '../../../node/keyspace/lua/engine.ts'
 import { TransactionKeyspace } from '../../../node/machine/redis/resident/keyspace.ts'
+import { engine } from '../../../node/redis-keyspace/lua/engine.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'

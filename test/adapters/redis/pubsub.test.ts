@@ -1,6 +1,6 @@
 /** Pub/Sub on three nodes. */
 import { expect, it } from 'vitest'
-import { matchesGlob } from '../../../node/keyspace/base/glob.ts'
+import { matchesGlob } from '../../../node/redis-keyspace/base/glob.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { errorOf, newKey, redisAt, socketAt, useCluster } from './cluster.ts'

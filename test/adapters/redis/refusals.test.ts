@@ -1,7 +1,7 @@
 /** The errors that Redis would not have given. phpredis raises no exception for ERR, WRONGTYPE or an error of EXEC. */
 import { once } from 'node:events'
 import { expect, it } from 'vitest'
-import { errorOf as replyOf } from '../../../node/keyspace/base/errors.ts'
+import { errorOf as replyOf } from '../../../node/redis-keyspace/base/errors.ts'
 import { type ErrorCode, errorKinds } from '../../../wire/errors.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'

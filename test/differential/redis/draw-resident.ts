@@ -1,6 +1,6 @@
 /** Draws the commands of the keyspace and scripts, on keys that begin as queues, streams and logged values. */
-import { drawCommand, drawnNames, HYPERLOGLOG_SUFFIX } from '../../keyspace/draw.ts'
-import { drawScript } from '../../keyspace/lua/draw.ts'
+import { drawCommand, drawnNames, HYPERLOGLOG_SUFFIX } from '../../redis-keyspace/draw.ts'
+import { drawScript } from '../../redis-keyspace/lua/draw.ts'
 import type { Random } from '../../support/random.ts'
 import type { Command } from './resp.ts'
 import { TTL_COMMANDS, TTL_STEP_SECONDS, UNORDERED_COMMANDS } from './side.ts'

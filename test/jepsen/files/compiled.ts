@@ -8,7 +8,7 @@ import ts from 'typescript'
 
 const root = path.resolve(import.meta.dirname, '../../..')
 const SHIM = 'jepsen-lite/files'
-const GENERATED = 'node/keyspace/lua/wasm.generated.js'
+const GENERATED = 'node/redis-keyspace/lua/wasm.generated.js'
 const compilerOptions: ts.CompilerOptions = {
   target: ts.ScriptTarget.ES2023,
   module: ts.ModuleKind.ESNext,

@@ -1,8 +1,8 @@
 /** The limits that operators set. The machine is restored from a checkpoint after every entry. */
 
 import { describe, expect, it } from 'vitest'
-import { encodeSection } from '../../../node/keyspace/section.ts'
 import type { Effect } from '../../../node/machine/index.ts'
+import { encodeSection } from '../../../node/redis-keyspace/section.ts'
 import { clusterLimits, LIMIT_NAMES, type LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import { flowFrame } from '../flows/frames.ts'

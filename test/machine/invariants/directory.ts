@@ -1,10 +1,10 @@
 /** The invariants of the rows and indexes of Redis's values. */
 import { isDeepStrictEqual } from 'node:util'
-import { databaseOf } from '../../../node/keyspace/base/names.ts'
-import { bytesOf } from '../../../node/keyspace/values/value.ts'
 import { storeOf } from '../../../node/machine/redis/rules/key-names.ts'
 import type { State } from '../../../node/machine/state/state.ts'
 import { fieldExpiryOf, isKey, KeyDirectory } from '../../../node/machine/stream/key-directory.ts'
+import { databaseOf } from '../../../node/redis-keyspace/base/names.ts'
+import { bytesOf } from '../../../node/redis-keyspace/values/value.ts'
 
 export function* directoryViolations(state: State): Iterable<string> {
   const compacted = storeOf(state)?.compacted

@@ -1,6 +1,5 @@
 /** Recounts the usage of quotas from the messages and objects of the state, for invariants.ts. */
 
-import { groupsIn } from '../../../node/keyspace/values/value.ts'
 import type { MessageRange } from '../../../node/machine/backlog/order-key.ts'
 import { Tally } from '../../../node/machine/base/tally.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
@@ -11,6 +10,7 @@ import { usageOf } from '../../../node/machine/state/quotas.ts'
 import type { Consumer, State, Stream } from '../../../node/machine/state/state.ts'
 import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
 import { UsageView } from '../../../node/machine/views/usage.ts'
+import { groupsIn } from '../../../node/redis-keyspace/values/value.ts'
 import { LATER_QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { sumOf } from '../model/capacity.ts'

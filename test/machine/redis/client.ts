@@ -1,6 +1,7 @@
 /** Draws random Redis transactions, encodes them, and tells the machine the ids that it has sealed. */
-import { encodeSection } from '../../../node/keyspace/section.ts'
+
 import { type Effect, idAt, isMarker, type Machine, type StreamRange } from '../../../node/machine/index.ts'
+import { encodeSection } from '../../../node/redis-keyspace/section.ts'
 import { type Attempt, encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'

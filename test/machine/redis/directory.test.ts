@@ -1,10 +1,6 @@
 /** Resident values as rows of Redis's store: the index, expiry, checkpoints, and what other readers see. */
 
 import { expect, it } from 'vitest'
-import { nameOf } from '../../../node/keyspace/base/names.ts'
-import { itemsOf, ValueBuilder } from '../../../node/keyspace/values/items.ts'
-import { messageOfFields, messageOfValue } from '../../../node/keyspace/values/message.ts'
-import { emptyValue, type Value, type ValueType } from '../../../node/keyspace/values/value.ts'
 import { REDIS_HISTORY_MAX } from '../../../node/machine/base/constants.ts'
 import type { Machine } from '../../../node/machine/index.ts'
 import { writeValue } from '../../../node/machine/redis/commands/values.ts'
@@ -18,6 +14,10 @@ import {
 } from '../../../node/machine/redis/directory.ts'
 import { isEmptiedList, storeOf, valueAt } from '../../../node/machine/redis/rules/key-names.ts'
 import { ApplyContext } from '../../../node/machine/state/apply-context.ts'
+import { nameOf } from '../../../node/redis-keyspace/base/names.ts'
+import { itemsOf, ValueBuilder } from '../../../node/redis-keyspace/values/items.ts'
+import { messageOfFields, messageOfValue } from '../../../node/redis-keyspace/values/message.ts'
+import { emptyValue, type Value, type ValueType } from '../../../node/redis-keyspace/values/value.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { hasAllRuns } from '../../support/property.ts'

@@ -1,7 +1,8 @@
 /** Keeps WATCHes of missing keys and of streams in memory through a random log, and checks the machine's verdicts by what the keys have been. */
-import { StreamValue } from '../../../node/keyspace/values/stream.ts'
+
 import type { Machine } from '../../../node/machine/index.ts'
 import { valueAt } from '../../../node/machine/redis/rules/key-names.ts'
+import { StreamValue } from '../../../node/redis-keyspace/values/stream.ts'
 import type { Condition } from '../../../wire/redis/operations.ts'
 import { expectEqual } from '../../support/equal.ts'
 import type { Chooser } from '../random/draws.ts'

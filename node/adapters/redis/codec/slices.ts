@@ -1,5 +1,5 @@
 /** Divides a long array reply, so that encoding it does not block the node. */
-import { Aggregate, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
+import { Aggregate, Latin1Reply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 
 const SLICE_ITEMS = 10_000
 

@@ -9,7 +9,7 @@ import {
   type Reply,
   Status,
   Verbatim,
-} from '../../../keyspace/base/replies.ts'
+} from '../../../redis-keyspace/base/replies.ts'
 import type { Statistics } from '../statistics.ts'
 
 /** Buffers start small and double in size, so that a quiet connection needs little memory. */

@@ -3,11 +3,11 @@
  * and set them when they start, so CONFIG SET accepts a value that already holds.
  */
 import { limits } from '../../../../wire/limits.ts'
-import { type Args, word } from '../../../keyspace/base/arguments.ts'
-import { quoted, refusal, wrongArity } from '../../../keyspace/base/errors.ts'
-import { matchesGlob } from '../../../keyspace/base/glob.ts'
-import { DATABASES } from '../../../keyspace/base/names.ts'
-import { mapOf, OK, type Reply } from '../../../keyspace/base/replies.ts'
+import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
+import { quoted, refusal, wrongArity } from '../../../redis-keyspace/base/errors.ts'
+import { matchesGlob } from '../../../redis-keyspace/base/glob.ts'
+import { DATABASES } from '../../../redis-keyspace/base/names.ts'
+import { mapOf, OK, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Commands, Connection } from '../command.ts'
 import { subcommands } from './subcommands.ts'
 

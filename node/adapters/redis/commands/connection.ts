@@ -1,8 +1,8 @@
 /** Commands about the connection itself: its protocol, its login, its name and its database. */
-import { type Args, integer, word } from '../../../keyspace/base/arguments.ts'
-import { error, noLogin, quoted, refusal, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
-import { DATABASES } from '../../../keyspace/base/names.ts'
-import { ErrorReply, mapOf, OK, type Reply, Status, Verbatim } from '../../../keyspace/base/replies.ts'
+import { type Args, integer, word } from '../../../redis-keyspace/base/arguments.ts'
+import { error, noLogin, quoted, refusal, syntaxError, wrongArity } from '../../../redis-keyspace/base/errors.ts'
+import { DATABASES } from '../../../redis-keyspace/base/names.ts'
+import { ErrorReply, mapOf, OK, type Reply, Status, Verbatim } from '../../../redis-keyspace/base/replies.ts'
 import { describeClient } from '../client-list.ts'
 import type { Commands, Connection } from '../command.ts'
 import { REDIS_VERSION } from './server.ts'

@@ -2,10 +2,10 @@
 
 import type { OperationFields } from '../../../../wire/redis/operations.ts'
 import type { KeyDescription } from '../../../../wire/redis/results.ts'
-import type { Args } from '../../../keyspace/base/arguments.ts'
-import { succeeded, wrongType } from '../../../keyspace/base/errors.ts'
-import type { Reply } from '../../../keyspace/base/replies.ts'
-import type { Value } from '../../../keyspace/values/value.ts'
+import type { Args } from '../../../redis-keyspace/base/arguments.ts'
+import { succeeded, wrongType } from '../../../redis-keyspace/base/errors.ts'
+import type { Reply } from '../../../redis-keyspace/base/replies.ts'
+import type { Value } from '../../../redis-keyspace/values/value.ts'
 import type { PlannedCommand } from '../command.ts'
 import type { Reads } from '../execution/reads.ts'
 

@@ -2,18 +2,18 @@
 
 import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
 import type { EntryRange, Failure } from '../../../../wire/redis/results.ts'
-import { type Args, entryId } from '../../../keyspace/base/arguments.ts'
-import { hasFailed, succeeded } from '../../../keyspace/base/errors.ts'
-import { labelOf } from '../../../keyspace/base/names.ts'
-import { Aggregate, type ErrorReply, NO_ARRAY, OK, type Reply } from '../../../keyspace/base/replies.ts'
+import { type Args, entryId } from '../../../redis-keyspace/base/arguments.ts'
+import { hasFailed, succeeded } from '../../../redis-keyspace/base/errors.ts'
+import { labelOf } from '../../../redis-keyspace/base/names.ts'
+import { Aggregate, type ErrorReply, NO_ARRAY, OK, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import {
   groupReadId,
   positionOptions,
   shareOf,
   xautoclaimOptions,
   xclaimOptions,
-} from '../../../keyspace/commands/group-options.ts'
-import { noGroup, noKeyOrGroup, noStreamForGroup } from '../../../keyspace/commands/group-replies.ts'
+} from '../../../redis-keyspace/commands/group-options.ts'
+import { noGroup, noKeyOrGroup, noStreamForGroup } from '../../../redis-keyspace/commands/group-replies.ts'
 import { type Answer, type Commands, type Plan, sharedWriting, writing } from '../command.ts'
 import { ReplySize, WRITE_REPLY_BYTES_MAX } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'

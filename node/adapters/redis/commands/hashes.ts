@@ -3,10 +3,10 @@
  * change rewrites all of its fields.
  */
 
-import { type Args, int64, word } from '../../../keyspace/base/arguments.ts'
-import { error, succeeded, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
-import { checkedSum } from '../../../keyspace/base/numbers.ts'
-import { Aggregate, OK, type Reply } from '../../../keyspace/base/replies.ts'
+import { type Args, int64, word } from '../../../redis-keyspace/base/arguments.ts'
+import { error, succeeded, wrongArity, wrongType } from '../../../redis-keyspace/base/errors.ts'
+import { checkedSum } from '../../../redis-keyspace/base/numbers.ts'
+import { Aggregate, OK, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'

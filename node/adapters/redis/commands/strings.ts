@@ -1,11 +1,11 @@
-/** Commands on Redis strings that are stored on disk, such as large ones. node/keyspace/ serves those in memory. */
+/** Commands on Redis strings that are stored on disk, such as large ones. node/redis-keyspace/ serves those in memory. */
 
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import { type Args, int64 } from '../../../keyspace/base/arguments.ts'
-import { error, refusal, succeeded, wrongType } from '../../../keyspace/base/errors.ts'
-import { checkedSum } from '../../../keyspace/base/numbers.ts'
-import { OK } from '../../../keyspace/base/replies.ts'
-import { setOptions } from '../../../keyspace/commands/strings.ts'
+import { type Args, int64 } from '../../../redis-keyspace/base/arguments.ts'
+import { error, refusal, succeeded, wrongType } from '../../../redis-keyspace/base/errors.ts'
+import { checkedSum } from '../../../redis-keyspace/base/numbers.ts'
+import { OK } from '../../../redis-keyspace/base/replies.ts'
+import { setOptions } from '../../../redis-keyspace/commands/strings.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, sharedWriting } from '../command.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfString, stringOf } from '../mapping.ts'

@@ -1,5 +1,5 @@
 /** Selects the subcommand of a command such as XGROUP. */
-import { type Args, findSubcommand } from '../../../keyspace/base/arguments.ts'
+import { type Args, findSubcommand } from '../../../redis-keyspace/base/arguments.ts'
 import type { Command } from '../command.ts'
 
 const namesByHandler = new WeakMap<object, readonly string[]>()

@@ -4,7 +4,7 @@
  * whole pipeline share a round trip.
  */
 import type { CommandResults } from '../../../../wire/redis/results.ts'
-import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
+import { bytesOfLatin1 } from '../../../redis-keyspace/base/bytes.ts'
 import type { Broadcasts } from '../../shared/broadcasts.ts'
 import { messageOfString } from '../mapping.ts'
 

@@ -6,8 +6,8 @@ import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { PipelineResult } from '../../../../wire/redis/results.ts'
-import { errorOf } from '../../../keyspace/base/errors.ts'
-import { encodeSection } from '../../../keyspace/section.ts'
+import { errorOf } from '../../../redis-keyspace/base/errors.ts'
+import { encodeSection } from '../../../redis-keyspace/section.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 
 /**

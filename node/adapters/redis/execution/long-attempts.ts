@@ -5,7 +5,7 @@
  */
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import { pause } from '../../../base/clock.ts'
-import type { ScriptIdentity } from '../../../keyspace/script-identity.ts'
+import type { ScriptIdentity } from '../../../redis-keyspace/script-identity.ts'
 import type { Clock } from '../../shared/adapter.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import { KeyLocks } from './key-locks.ts'

@@ -4,9 +4,9 @@
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { pause, systemClock } from '../../../base/clock.ts'
-import { type Args, word } from '../../../keyspace/base/arguments.ts'
-import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
-import { ErrorReply, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
+import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
+import { bytesOfLatin1 } from '../../../redis-keyspace/base/bytes.ts'
+import { ErrorReply, Latin1Reply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Connection, Request, Services } from '../command.ts'
 import { errorIn, replyOf } from './answers.ts'
 import type { Step } from './planner.ts'

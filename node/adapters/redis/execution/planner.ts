@@ -27,10 +27,10 @@ import {
 import type { CommandResults, Result } from '../../../../wire/redis/results.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { runInTimeSlices, TimeSlice } from '../../../base/time-slice.ts'
-import type { Args } from '../../../keyspace/base/arguments.ts'
-import { quoted, Refusal, refusal } from '../../../keyspace/base/errors.ts'
-import { nameOf } from '../../../keyspace/base/names.ts'
-import { ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import type { Args } from '../../../redis-keyspace/base/arguments.ts'
+import { quoted, Refusal, refusal } from '../../../redis-keyspace/base/errors.ts'
+import { nameOf } from '../../../redis-keyspace/base/names.ts'
+import { ErrorReply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type {
   Answer,
   Connection,

@@ -1,7 +1,7 @@
 /** Counts the results of reads toward the node's budget of requests, until they have been encoded as replies. */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { PipelineResult, Result } from '../../../../wire/redis/results.ts'
-import { Aggregate, Latin1Reply, type Reply } from '../../../keyspace/base/replies.ts'
+import { Aggregate, Latin1Reply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import { UNCOUNTED_BYTES_MAX } from '../../shared/request-budget.ts'
 import type { Planner } from './planner.ts'
 

@@ -14,10 +14,10 @@ import type {
   PipelineResult,
   Result,
 } from '../../../../wire/redis/results.ts'
-import { errorOf } from '../../../keyspace/base/errors.ts'
-import { ErrorReply } from '../../../keyspace/base/replies.ts'
-import { messageOfValue } from '../../../keyspace/values/message.ts'
-import type { Value } from '../../../keyspace/values/value.ts'
+import { errorOf } from '../../../redis-keyspace/base/errors.ts'
+import { ErrorReply } from '../../../redis-keyspace/base/replies.ts'
+import { messageOfValue } from '../../../redis-keyspace/values/message.ts'
+import type { Value } from '../../../redis-keyspace/values/value.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Need } from '../../../../wire/redis/results.ts'
-import { errorOf } from '../../../keyspace/base/errors.ts'
+import { errorOf } from '../../../redis-keyspace/base/errors.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import type { Reads } from './reads.ts'
 

@@ -6,7 +6,7 @@
  * session of its first connection, the *sender*.
  */
 
-import type { Reply } from '../../../keyspace/base/replies.ts'
+import type { Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Clock } from '../../shared/adapter.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import { KeyWaitQueues } from './key-wait-queues.ts'

@@ -9,7 +9,7 @@
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
-import type { Args } from '../../../keyspace/base/arguments.ts'
+import type { Args } from '../../../redis-keyspace/base/arguments.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 

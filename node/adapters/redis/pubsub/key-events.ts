@@ -6,7 +6,7 @@ import { Deque } from '../../../../wire/collections/deque.ts'
 import type { KeyEvent } from '../../../../wire/redis/results.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../../base/time-slice.ts'
-import { bytesOfName, DATABASES, databaseOf, withoutDatabase } from '../../../keyspace/base/names.ts'
+import { bytesOfName, DATABASES, databaseOf, withoutDatabase } from '../../../redis-keyspace/base/names.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 
 /** If more events than this wait for delivery, the subscribers are disconnected. */

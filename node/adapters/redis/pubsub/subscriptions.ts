@@ -1,8 +1,8 @@
 /** The channels and patterns that one connection has subscribed to. */
 
-import { matchesGlob } from '../../../keyspace/base/glob.ts'
-import { bytesOfName, channelOf } from '../../../keyspace/base/names.ts'
-import { Aggregate, type Reply } from '../../../keyspace/base/replies.ts'
+import { matchesGlob } from '../../../redis-keyspace/base/glob.ts'
+import { bytesOfName, channelOf } from '../../../redis-keyspace/base/names.ts'
+import { Aggregate, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
 import { stringOf } from '../mapping.ts'

@@ -1,22 +1,22 @@
 /**
- * Adds the commands on in-memory keys (node/keyspace/) to the adapter's command table. They go into a pipeline as raw
+ * Adds the commands on in-memory keys (node/redis-keyspace/) to the adapter's command table. They go into a pipeline as raw
  * commands, which means that the state machine gets their arguments unchanged.
  */
 
-import type { Args } from '../../../keyspace/base/arguments.ts'
-import { word } from '../../../keyspace/base/arguments.ts'
-import { refusal } from '../../../keyspace/base/errors.ts'
-import { nameOfKey } from '../../../keyspace/base/names.ts'
-import { ErrorReply, Latin1Reply, NO_ARRAY, OK, type Reply } from '../../../keyspace/base/replies.ts'
-import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
-import { firstVersionOf, keysOf, keyspaceCommands } from '../../../keyspace/table.ts'
+import type { Args } from '../../../redis-keyspace/base/arguments.ts'
+import { word } from '../../../redis-keyspace/base/arguments.ts'
+import { refusal } from '../../../redis-keyspace/base/errors.ts'
+import { nameOfKey } from '../../../redis-keyspace/base/names.ts'
+import { ErrorReply, Latin1Reply, NO_ARRAY, OK, type Reply } from '../../../redis-keyspace/base/replies.ts'
+import type { KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
+import { firstVersionOf, keysOf, keyspaceCommands } from '../../../redis-keyspace/table.ts'
 import type { Answer, Command, Commands, Plan, PlannedCommand } from '../command.ts'
 import { emptyGroupRead } from '../commands/groups.ts'
 import { BLOCKING_KEYS_MAX, Blocked, POP } from '../execution/waiters.ts'
 import { MOVES } from '../permissions.ts'
 import { rawCommandOf } from './router.ts'
 
-/** The commands that the adapter implements itself, although node/keyspace/ also has them for use in scripts. */
+/** The commands that the adapter implements itself, although node/redis-keyspace/ also has them for use in scripts. */
 const OWN = /^(S?PUBLISH|XREAD|PING|ECHO|TIME|WAIT)$/
 /** The commands whose reply is the only copy of the list elements that they remove. Moves keep theirs in another list. */
 const POPS = /^B?(LPOP|RPOP|LMPOP)$/

@@ -6,11 +6,11 @@
 
 import { featureVersions } from '../../../../wire/features.ts'
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
-import { type Args, word } from '../../../keyspace/base/arguments.ts'
-import { latin1Of } from '../../../keyspace/base/bytes.ts'
-import { isLongName, nameOf, nameOfKey, validNameOf } from '../../../keyspace/base/names.ts'
-import type { KeyspaceCommand } from '../../../keyspace/keyspace.ts'
-import { firstVersionOf } from '../../../keyspace/table.ts'
+import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
+import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
+import { isLongName, nameOf, nameOfKey, validNameOf } from '../../../redis-keyspace/base/names.ts'
+import type { KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
+import { firstVersionOf } from '../../../redis-keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { keysOf, MOVES } from '../permissions.ts'
 

@@ -1,7 +1,8 @@
 /** The commands of the sentinel port. None of them needs a login, so they reveal only addresses and the masters' names. */
 import { createHash } from 'node:crypto'
-import { type Args, hasArity, word } from '../../../keyspace/base/arguments.ts'
-import { error, quoted, refusal, syntaxError, wrongArity } from '../../../keyspace/base/errors.ts'
+import type { LogFields } from '../../../logging/logger.ts'
+import { type Args, hasArity, word } from '../../../redis-keyspace/base/arguments.ts'
+import { error, quoted, refusal, syntaxError, wrongArity } from '../../../redis-keyspace/base/errors.ts'
 import {
   Aggregate,
   ErrorReply,
@@ -11,8 +12,7 @@ import {
   type Reply,
   Status,
   Verbatim,
-} from '../../../keyspace/base/replies.ts'
-import type { LogFields } from '../../../logging/logger.ts'
+} from '../../../redis-keyspace/base/replies.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { checkedName, helloReply, parseHello } from '../commands/connection.ts'
 import { REDIS_VERSION } from '../commands/server.ts'

@@ -10,8 +10,8 @@ import {
   unattendedMsOf,
 } from '../../../../wire/frameworks/bullmq.ts'
 import type { BullmqQueue, BullmqQueuePage } from '../../../../wire/model/management/bullmq.ts'
-import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../../../keyspace/base/names.ts'
 import type { Machine } from '../../../machine/index.ts'
+import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../../../redis-keyspace/base/names.ts'
 import { TopK } from '../top-k.ts'
 import { displayText } from './text.ts'
 

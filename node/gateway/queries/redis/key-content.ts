@@ -5,7 +5,7 @@ import type { RedisElement, RedisKey, RedisKeyContent } from '../../../../wire/m
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import { idText } from '../../../../wire/redis/entry-id.ts'
 import { jsonReplacer } from '../../../../wire/values/json-replacer.ts'
-import { bytesOf, type Value } from '../../../keyspace/values/value.ts'
+import { bytesOf, type Value } from '../../../redis-keyspace/values/value.ts'
 import { pageSizeOf } from '../listings.ts'
 import type { Parsed, QueryContext } from '../table/row.ts'
 import { displayText } from './text.ts'

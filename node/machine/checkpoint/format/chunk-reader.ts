@@ -1,8 +1,8 @@
 /** Reads one chunk of a checkpoint, in the format that chunk.ts describes. */
 
 import { viewOf } from '../../../../wire/frame.ts'
-import { latin1Of } from '../../../keyspace/base/bytes.ts'
-import { detached } from '../../../keyspace/values/collection.ts'
+import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
+import { detached } from '../../../redis-keyspace/values/collection.ts'
 import { checksum, FLOAT, HEADER_BYTES, INFINITE, LITERAL_END } from './chunk.ts'
 import { CheckpointFormatError } from './errors.ts'
 

@@ -1,7 +1,7 @@
 /** Writes the chunks of a checkpoint, in the format that chunk.ts describes. */
 
 import { viewOf } from '../../../../wire/frame.ts'
-import { latin1WriterOf } from '../../../keyspace/base/bytes.ts'
+import { latin1WriterOf } from '../../../redis-keyspace/base/bytes.ts'
 import { checksum, FLOAT, HEADER_BYTES, INFINITE, LITERAL_END } from './chunk.ts'
 import type { Section } from './section.ts'
 

@@ -1,7 +1,7 @@
 /** The keys of streams in a checkpoint: their limits, their last offsets, and the messages of compacted partitions. */
 
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
-import type { Value } from '../../../keyspace/values/value.ts'
+import type { Value } from '../../../redis-keyspace/values/value.ts'
 import { keepKeys, setCompacted } from '../../state/state.ts'
 import { ensureValueUsage } from '../../state/usage/streams.ts'
 import { CleaningState } from '../../stream/cleaning.ts'

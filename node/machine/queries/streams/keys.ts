@@ -1,7 +1,7 @@
 /** Read-only views of streams that track keys: the messages of one key, compacted streams, and stores. */
 
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
-import { isLongName } from '../../../keyspace/base/names.ts'
+import { isLongName } from '../../../redis-keyspace/base/names.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
 import type { CompactedMessages } from '../../stream/compacted.ts'

@@ -1,6 +1,6 @@
 /** Plans reads of the partitions that keep a row for each message: stores, and compacted streams before their migration. */
-import { isLongName } from '../../../keyspace/base/names.ts'
-import type { Value } from '../../../keyspace/values/value.ts'
+import { isLongName } from '../../../redis-keyspace/base/names.ts'
+import type { Value } from '../../../redis-keyspace/values/value.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
 import { isHidden } from '../../stream/key-directory.ts'
 import type { Partition } from '../../stream/partition.ts'

@@ -5,7 +5,7 @@
  */
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { LOOKS_PER_CLAIM } from '../../../keyspace/commands/group-options.ts'
+import { LOOKS_PER_CLAIM } from '../../../redis-keyspace/commands/group-options.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { State } from '../../state/state.ts'
 import { Entries } from '../commands/entries.ts'

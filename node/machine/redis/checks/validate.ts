@@ -17,8 +17,8 @@ import {
   type RedisTransaction,
   ttlConditions,
 } from '../../../../wire/redis/operations.ts'
-import { isLongName, RESIDENT_NAME_BYTES_MAX } from '../../../keyspace/base/names.ts'
-import { decodeSection } from '../../../keyspace/section.ts'
+import { isLongName, RESIDENT_NAME_BYTES_MAX } from '../../../redis-keyspace/base/names.ts'
+import { decodeSection } from '../../../redis-keyspace/section.ts'
 import type { Rules } from '../../base/rules.ts'
 import { isHandle } from '../../commands/messages.ts'
 import { readValue, type Value } from '../../entry/msgpack-reader.ts'

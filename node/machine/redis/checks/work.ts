@@ -6,7 +6,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import { namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { LOOKS_PER_CLAIM } from '../../../keyspace/commands/group-options.ts'
+import { LOOKS_PER_CLAIM } from '../../../redis-keyspace/commands/group-options.ts'
 import { SINGLE_MESSAGE_WORK, SKIPPED_RANGES_MAX } from '../../base/constants.ts'
 import { countOf } from '../../routing/streams.ts'
 import type { State, Stream } from '../../state/state.ts'

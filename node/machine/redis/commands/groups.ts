@@ -6,7 +6,7 @@
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
-import { LOOKS_PER_CLAIM, nextDeliveryCount } from '../../../keyspace/commands/group-options.ts'
+import { LOOKS_PER_CLAIM, nextDeliveryCount } from '../../../redis-keyspace/commands/group-options.ts'
 import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
 import { protectionRejection } from '../../state/protection.ts'
 import { roomInQuota } from '../../state/quotas.ts'

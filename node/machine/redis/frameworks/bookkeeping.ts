@@ -1,5 +1,5 @@
 /** The reserves for the small writes without which a worker cannot start, or continue a long job. */
-import { typeOf } from '../../../keyspace/values/value.ts'
+import { typeOf } from '../../../redis-keyspace/values/value.ts'
 import { keyDirectoryOf } from '../../state/state.ts'
 import type { NetChange } from '../resident/net-change.ts'
 import {

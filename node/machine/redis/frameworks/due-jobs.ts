@@ -4,7 +4,7 @@
  * jobs do not fit and workers can make room by draining a backlog.
  */
 
-import type { SortedSetValue } from '../../../keyspace/values/sorted-set.ts'
+import type { SortedSetValue } from '../../../redis-keyspace/values/sorted-set.ts'
 import { limitRejection } from '../../commands/result.ts'
 import { wouldReject } from '../../delivery/overflow.ts'
 import type { Rejection } from '../../state/outcomes.ts'

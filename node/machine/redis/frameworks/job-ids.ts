@@ -2,7 +2,7 @@
  * Identifies a job of Sidekiq or huey. Their schedulers serialize a due job again before they push it, which may change
  * its other bytes. The ids belong to the machine version.
  */
-import { latin1Of } from '../../../keyspace/base/bytes.ts'
+import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
 import { inflateHead, isCompressed } from './inflate.ts'
 import { HUEY_QUEUE_KEY, QUEUE_KEY } from './keys.ts'
 

@@ -3,10 +3,10 @@
  * from a producer, since they often share their user and their connections. The patterns belong to the machine version.
  */
 
-import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
-import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../../../keyspace/base/names.ts'
-import type { SortedSetValue } from '../../../keyspace/values/sorted-set.ts'
-import type { Value } from '../../../keyspace/values/value.ts'
+import { bytesOfLatin1, latin1Of } from '../../../redis-keyspace/base/bytes.ts'
+import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../../../redis-keyspace/base/names.ts'
+import type { SortedSetValue } from '../../../redis-keyspace/values/sorted-set.ts'
+import type { Value } from '../../../redis-keyspace/values/value.ts'
 
 const PARSED_JOB_BYTES_MAX = 16 * 1024
 

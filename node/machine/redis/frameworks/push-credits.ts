@@ -5,10 +5,10 @@
  * Jobs without a readable id, such as encrypted ones, share a credit that any push to their queue may spend.
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { bytesOfLatin1 } from '../../../keyspace/base/bytes.ts'
-import { validNameOf } from '../../../keyspace/base/names.ts'
-import { findCommand, keyspaceCommands } from '../../../keyspace/table.ts'
-import { detached } from '../../../keyspace/values/collection.ts'
+import { bytesOfLatin1 } from '../../../redis-keyspace/base/bytes.ts'
+import { validNameOf } from '../../../redis-keyspace/base/names.ts'
+import { findCommand, keyspaceCommands } from '../../../redis-keyspace/table.ts'
+import { detached } from '../../../redis-keyspace/values/collection.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { State } from '../../state/state.ts'
 import type { WriteScope } from '../commands/keys.ts'

@@ -4,7 +4,7 @@
  * It is no overrun (overruns.ts), since refusing later pops would keep these jobs in the queue.
  */
 import type { Operation, RedisTransaction } from '../../../../wire/redis/operations.ts'
-import type { Value } from '../../../keyspace/values/value.ts'
+import type { Value } from '../../../redis-keyspace/values/value.ts'
 import { wouldReject } from '../../delivery/overflow.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { queuedCopies, type State } from '../../state/state.ts'

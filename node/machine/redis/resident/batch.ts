@@ -7,7 +7,7 @@
  */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults } from '../../../../wire/redis/results.ts'
-import { COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { COMMAND_UNITS_MAX } from '../../../redis-keyspace/base/meter.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Session } from '../../state/state.ts'
 import { accountForBatch, mayCommitAsBatch } from '../frameworks/index.ts'

@@ -1,6 +1,6 @@
 /** The work and the memory that one run of a transaction may use (ADR 67). All numbers belong to the machine version. */
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
-import { BYTES_PER_UNIT, COMMAND_UNITS_MAX } from '../../../keyspace/base/meter.ts'
+import { BYTES_PER_UNIT, COMMAND_UNITS_MAX } from '../../../redis-keyspace/base/meter.ts'
 import { clusterLimit } from '../../base/cluster-limits.ts'
 import type { State } from '../../state/state.ts'
 

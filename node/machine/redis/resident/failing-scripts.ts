@@ -4,7 +4,7 @@
  */
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import type { FailingScript } from '../../../../wire/model/management/problems.ts'
-import type { ScriptIdentity } from '../../../keyspace/script-identity.ts'
+import type { ScriptIdentity } from '../../../redis-keyspace/script-identity.ts'
 
 const SCRIPTS_MAX = 100
 /** A script is listed from its second failure on, until it has not failed for `KEPT_MS`. */

@@ -12,7 +12,7 @@ import {
   VALUE_STORE,
 } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
-import { isLongName } from '../../../keyspace/base/names.ts'
+import { isLongName } from '../../../redis-keyspace/base/names.ts'
 import type { State } from '../../state/state.ts'
 import { kindOf } from '../commands/keys.ts'
 import { poppable } from '../commands/lists.ts'

@@ -1,7 +1,7 @@
 /** Counts and lists the keys of a database: its values, its lists and streams, and the changes of a transaction. */
 
-import { type Meter, STEP_UNITS } from '../../../keyspace/base/meter.ts'
-import { DATABASES, databaseOf } from '../../../keyspace/base/names.ts'
+import { type Meter, STEP_UNITS } from '../../../redis-keyspace/base/meter.ts'
+import { DATABASES, databaseOf } from '../../../redis-keyspace/base/names.ts'
 import { keyDirectoryOf, type State } from '../../state/state.ts'
 import { listLength, visibleKindOf } from '../commands/keys.ts'
 import { hashOfName, scanValues, valueCount } from '../directory.ts'

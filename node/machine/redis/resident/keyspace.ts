@@ -5,9 +5,9 @@ import type { Need } from '../../../../wire/model/permissions/decisions.ts'
 import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { isRead } from '../../../../wire/redis/operations.ts'
 import type { AuditedChange, Publication } from '../../../../wire/redis/results.ts'
-import { hasArity } from '../../../keyspace/base/arguments.ts'
-import { bytesOfLatin1, latin1Of } from '../../../keyspace/base/bytes.ts'
-import { error, Refusal, wrongArity, wrongType } from '../../../keyspace/base/errors.ts'
+import { hasArity } from '../../../redis-keyspace/base/arguments.ts'
+import { bytesOfLatin1, latin1Of } from '../../../redis-keyspace/base/bytes.ts'
+import { error, Refusal, wrongArity, wrongType } from '../../../redis-keyspace/base/errors.ts'
 import {
   Abort,
   BYTES_PER_UNIT,
@@ -16,11 +16,11 @@ import {
   Meter,
   OverBudget,
   STEP_UNITS,
-} from '../../../keyspace/base/meter.ts'
-import { channelOf, keyOf, nameOfKey, namePrefixOf } from '../../../keyspace/base/names.ts'
-import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
-import type { Keyspace, KeyspaceCommand } from '../../../keyspace/keyspace.ts'
-import { findCommand, keysOf } from '../../../keyspace/table.ts'
+} from '../../../redis-keyspace/base/meter.ts'
+import { channelOf, keyOf, nameOfKey, namePrefixOf } from '../../../redis-keyspace/base/names.ts'
+import { Aggregate, ErrorReply, type Reply } from '../../../redis-keyspace/base/replies.ts'
+import type { Keyspace, KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
+import { findCommand, keysOf } from '../../../redis-keyspace/table.ts'
 import {
   type CollectionType,
   emptyValue,
@@ -29,7 +29,7 @@ import {
   type Value,
   type Values,
   type ValueType,
-} from '../../../keyspace/values/value.ts'
+} from '../../../redis-keyspace/values/value.ts'
 import { deny, may } from '../../routing/authorize.ts'
 import { roomInQuota } from '../../state/quotas.ts'
 import type { Session, State } from '../../state/state.ts'

@@ -4,7 +4,7 @@
  * times. So the run goes on with placeholders, only to name further keys. They are a guess, and no result depends on it.
  */
 
-import { typeOf, type Value } from '../../../keyspace/values/value.ts'
+import { typeOf, type Value } from '../../../redis-keyspace/values/value.ts'
 import type { Draft, Drafts } from './drafts.ts'
 
 /** A run goes on for as much work as it has done before its first missing key, and for this much more. */

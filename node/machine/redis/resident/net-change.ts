@@ -1,8 +1,15 @@
 /** Sums up what a transaction adds and removes. Limits, quotas and alarms are checked against this net change. */
 
-import { StreamValue } from '../../../keyspace/values/stream.ts'
-import { GroupUsage, type StreamGroups } from '../../../keyspace/values/stream-groups.ts'
-import { bytesOf, emptyValue, groupsIn, typeOf, type Value, type ValueType } from '../../../keyspace/values/value.ts'
+import { StreamValue } from '../../../redis-keyspace/values/stream.ts'
+import { GroupUsage, type StreamGroups } from '../../../redis-keyspace/values/stream-groups.ts'
+import {
+  bytesOf,
+  emptyValue,
+  groupsIn,
+  typeOf,
+  type Value,
+  type ValueType,
+} from '../../../redis-keyspace/values/value.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { PlannedUsage } from '../../state/usage/planned.ts'

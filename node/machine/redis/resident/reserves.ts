@@ -1,6 +1,6 @@
 /** Checks a net change against the memory alarm, limits and quotas, and against the reserves that workers may use. */
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
-import { groupsIn } from '../../../keyspace/values/value.ts'
+import { groupsIn } from '../../../redis-keyspace/values/value.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'

@@ -2,7 +2,7 @@
  * A running hash of the writes, the reply and the work of each script in the log. Members compare it to detect that a
  * script has run differently on one of them (core/divergence-guard.ts). The hash function is part of the machine version.
  */
-import { Aggregate, ErrorReply, type Reply } from '../../../keyspace/base/replies.ts'
+import { Aggregate, ErrorReply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 
 /** A node remembers the digests of at least this many entries with scripts. */
 const HISTORY_MIN = 16_384

@@ -1,5 +1,5 @@
 /** The state that resident keys need besides their rows: the stored scripts, and the conversions in progress. */
-import type { Values } from '../../../keyspace/values/value.ts'
+import type { Values } from '../../../redis-keyspace/values/value.ts'
 import { type State, timerFor } from '../../state/state.ts'
 import { FailingScripts } from './failing-scripts.ts'
 import { ScriptDigest } from './script-digest.ts'

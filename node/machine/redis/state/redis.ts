@@ -1,6 +1,6 @@
 /** The parts of the machine's state that only the code in machine/redis/ uses. */
-import type { GroupCounts } from '../../../keyspace/values/stream-group.ts'
-import { NO_COUNTS, sumOfCounts } from '../../../keyspace/values/stream-groups.ts'
+import type { GroupCounts } from '../../../redis-keyspace/values/stream-group.ts'
+import { NO_COUNTS, sumOfCounts } from '../../../redis-keyspace/values/stream-groups.ts'
 import { keyDirectoryOf, type State, type Stream } from '../../state/state.ts'
 import type { RedisGroup, RedisGroupTotals } from './group.ts'
 

@@ -1,9 +1,9 @@
 /** Transactions that share a pipeline must behave as if each had its own. */
 
 import { expect, it } from 'vitest'
-import { sha1Of } from '../../../../node/keyspace/lua/libraries/redis.ts'
 import { Machine } from '../../../../node/machine/index.ts'
 import { storeOf } from '../../../../node/machine/redis/rules/key-names.ts'
+import { sha1Of } from '../../../../node/redis-keyspace/lua/libraries/redis.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { World } from '../../support/world.ts'
 import { type Command, call, multi, script } from './commands.ts'

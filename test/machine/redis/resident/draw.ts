@@ -1,8 +1,8 @@
 /** Draws transactions with raw commands, scripts, carried values and pieces of conversions. */
 import type { Machine } from '../../../../node/machine/index.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
-import { drawCommand, GROUP_COMMANDS } from '../../../keyspace/draw.ts'
-import { drawScript } from '../../../keyspace/lua/draw.ts'
+import { drawCommand, GROUP_COMMANDS } from '../../../redis-keyspace/draw.ts'
+import { drawScript } from '../../../redis-keyspace/lua/draw.ts'
 import type { Chooser } from '../../random/draws.ts'
 import { piece } from './commands.ts'
 

@@ -1,8 +1,8 @@
 import { constants, deflateSync, gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
-import { latin1Of } from '../../../../node/keyspace/base/bytes.ts'
 import { inflateHead, isCompressed } from '../../../../node/machine/redis/frameworks/inflate.ts'
 import { jobIdOf } from '../../../../node/machine/redis/frameworks/job-ids.ts'
+import { latin1Of } from '../../../../node/redis-keyspace/base/bytes.ts'
 import { fc, runs } from '../../../support/property.ts'
 
 it('The beginning of what zlib has compressed is restored, for each type of block', () => {

@@ -1,6 +1,6 @@
 /** A transaction that has met a key on disk runs on with placeholders, to name the other keys that it needs. */
 import { expect, it } from 'vitest'
-import { drawCommand } from '../../../keyspace/draw.ts'
+import { drawCommand } from '../../../redis-keyspace/draw.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'
 import { call, multi, script } from './commands.ts'

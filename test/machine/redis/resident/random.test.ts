@@ -1,10 +1,10 @@
 /** Random transactions on keys of all forms, under limits, quotas, permissions and alarms. */
 
 import { expect, it } from 'vitest'
-import { itemsOf } from '../../../../node/keyspace/values/items.ts'
 import { frameworksOf } from '../../../../node/machine/redis/frameworks/state.ts'
 import { storeOf } from '../../../../node/machine/redis/rules/key-names.ts'
 import type { State } from '../../../../node/machine/state/state.ts'
+import { itemsOf } from '../../../../node/redis-keyspace/values/items.ts'
 import { expectEqual } from '../../../support/equal.ts'
 import { fc, runs } from '../../../support/property.ts'
 import { Chooser } from '../../random/draws.ts'

@@ -1,6 +1,7 @@
 /** A machine with short forms for raw Redis commands, scripts and conversions. */
-import { ErrorReply, Status } from '../../../../node/keyspace/base/replies.ts'
+
 import { residentBytes } from '../../../../node/machine/redis/directory.ts'
+import { ErrorReply, Status } from '../../../../node/redis-keyspace/base/replies.ts'
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import type { LimitName } from '../../../../wire/model/cluster-limits.ts'
 import type { QuotaChanges } from '../../../../wire/model/quotas.ts'

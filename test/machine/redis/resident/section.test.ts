@@ -1,6 +1,6 @@
 /** The section of a pipeline frame that has raw commands. */
 import { expect, it } from 'vitest'
-import { decodeSection, encodeSection } from '../../../../node/keyspace/section.ts'
+import { decodeSection, encodeSection } from '../../../../node/redis-keyspace/section.ts'
 import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'

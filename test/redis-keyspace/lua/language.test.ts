@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Aggregate, ErrorReply, Numeral, OK, Status, Verbatim } from '../../../node/keyspace/base/replies.ts'
+import { Aggregate, ErrorReply, Numeral, OK, Status, Verbatim } from '../../../node/redis-keyspace/base/replies.ts'
 import { evaluate } from './evaluate.ts'
 
 const DATA = "redis.call('hset', 'h', 'f', 'v') redis.call('zadd', 'z', 1.5, 'm') redis.call('sadd', 's', 'm')"

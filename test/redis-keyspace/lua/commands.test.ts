@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { ErrorReply, OK } from '../../../node/keyspace/base/replies.ts'
-import { scriptCommands } from '../../../node/keyspace/commands/scripts.ts'
-import { sha1Of } from '../../../node/keyspace/lua/libraries/redis.ts'
+import { ErrorReply, OK } from '../../../node/redis-keyspace/base/replies.ts'
+import { scriptCommands } from '../../../node/redis-keyspace/commands/scripts.ts'
+import { sha1Of } from '../../../node/redis-keyspace/lua/libraries/redis.ts'
 import { evaluate, newKeyspace } from './evaluate.ts'
 
 const failure = (text: string) => ({ text: expect.stringContaining(text) })

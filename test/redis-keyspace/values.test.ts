@@ -1,8 +1,8 @@
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import { describe, expect, it } from 'vitest'
-import { memberOf } from '../../node/keyspace/values/members.ts'
-import { byScore } from '../../node/keyspace/values/sorted-set.ts'
-import { type CollectionType, emptyValue, type Value, type Values } from '../../node/keyspace/values/value.ts'
+import { memberOf } from '../../node/redis-keyspace/values/members.ts'
+import { byScore } from '../../node/redis-keyspace/values/sorted-set.ts'
+import { type CollectionType, emptyValue, type Value, type Values } from '../../node/redis-keyspace/values/value.ts'
 import { Random } from '../support/random.ts'
 import { roundTrip, stateOf } from './round-trip.ts'
 

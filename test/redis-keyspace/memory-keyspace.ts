@@ -1,11 +1,11 @@
 /** A keyspace in a Map, for testing commands without the state machine. It has no permissions, queues or limits on memory. */
 
-import { hasArity, word } from '../../node/keyspace/base/arguments.ts'
-import { error, wrongArity, wrongType } from '../../node/keyspace/base/errors.ts'
-import { Meter } from '../../node/keyspace/base/meter.ts'
-import { ErrorReply, type Reply } from '../../node/keyspace/base/replies.ts'
-import { dataCommands } from '../../node/keyspace/commands/data.ts'
-import type { Keyspace, KeyspaceCommands } from '../../node/keyspace/keyspace.ts'
+import { hasArity, word } from '../../node/redis-keyspace/base/arguments.ts'
+import { error, wrongArity, wrongType } from '../../node/redis-keyspace/base/errors.ts'
+import { Meter } from '../../node/redis-keyspace/base/meter.ts'
+import { ErrorReply, type Reply } from '../../node/redis-keyspace/base/replies.ts'
+import { dataCommands } from '../../node/redis-keyspace/commands/data.ts'
+import type { Keyspace, KeyspaceCommands } from '../../node/redis-keyspace/keyspace.ts'
 import {
   type Collection,
   type CollectionType,
@@ -15,7 +15,7 @@ import {
   type Value,
   type Values,
   type ValueType,
-} from '../../node/keyspace/values/value.ts'
+} from '../../node/redis-keyspace/values/value.ts'
 import { Random } from '../support/random.ts'
 
 interface Row {

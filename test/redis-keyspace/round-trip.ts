@@ -1,7 +1,7 @@
 /** Rebuilds a value from its items, as a start from a checkpoint does. */
 
-import { itemsOf, ValueBuilder } from '../../node/keyspace/values/items.ts'
-import { bytesOf, heapBytesOf, typeOf, type Value } from '../../node/keyspace/values/value.ts'
+import { itemsOf, ValueBuilder } from '../../node/redis-keyspace/values/items.ts'
+import { bytesOf, heapBytesOf, typeOf, type Value } from '../../node/redis-keyspace/values/value.ts'
 
 export function roundTrip<Given extends Value>(value: Given): Given {
   const builder = new ValueBuilder(typeOf(value))

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { Meter } from '../../../node/keyspace/base/meter.ts'
-import { Engine } from '../../../node/keyspace/lua/engine.ts'
-import { interpreterFault } from '../../../node/keyspace/lua/limits.ts'
-import { findScriptHostProblem } from '../../../node/keyspace/lua/self-test.ts'
+import { Meter } from '../../../node/redis-keyspace/base/meter.ts'
+import { Engine } from '../../../node/redis-keyspace/lua/engine.ts'
+import { interpreterFault } from '../../../node/redis-keyspace/lua/limits.ts'
+import { findScriptHostProblem } from '../../../node/redis-keyspace/lua/self-test.ts'
 import { evaluate, newKeyspace, orAbort } from './evaluate.ts'
 
 const limit = (text: string) => ({ code: 'LimitExceeded', message: expect.stringContaining(text) })

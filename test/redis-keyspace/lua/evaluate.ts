@@ -1,7 +1,7 @@
 /** Runs scripts on a keyspace in memory. */
-import { Abort, Meter } from '../../../node/keyspace/base/meter.ts'
-import { dataCommands } from '../../../node/keyspace/commands/data.ts'
-import { scriptCommands } from '../../../node/keyspace/commands/scripts.ts'
+import { Abort, Meter } from '../../../node/redis-keyspace/base/meter.ts'
+import { dataCommands } from '../../../node/redis-keyspace/commands/data.ts'
+import { scriptCommands } from '../../../node/redis-keyspace/commands/scripts.ts'
 import { MemoryKeyspace } from '../memory-keyspace.ts'
 
 export function newKeyspace() {
