@@ -29,7 +29,7 @@ import { ServerErrors } from './server-errors.ts'
 import { ServerSocket, type SocketCallbacks } from './server-socket.ts'
 import { shownServer } from './server-url.ts'
 import type { OpenSocket } from './socket.ts'
-import { TOKEN_WAIT_MS, TokenSource } from './token-source.ts'
+import { TokenSource } from './token-source.ts'
 
 /** How long the client waits for `welcome` after its `hello`, milliseconds. Longer than a leader election. */
 const WELCOME_MS = 5_000
@@ -43,8 +43,6 @@ const FIRST_WELCOME_MS = 2_000
  * verifying a password is slow and logins may be queued.
  */
 const PASSWORD_MS = 15_000
-/** How long a handover waits for a new token before it uses the last one, milliseconds. The old node stops soon. */
-const HANDOVER_TOKEN_MS = 1_000
 /** How long before its certificate expires a client reconnects with the renewed one, at most, milliseconds. */
 const CERTIFICATE_MARGIN_MS = 30_000
 /** A connection must last this long to reset the reconnect backoff, milliseconds. */
@@ -206,7 +204,7 @@ export class Connection {
 
   #open(): void {
     this.#state = 'opening'
-    this.#tokens.refresh(TOKEN_WAIT_MS, (error) => {
+    this.#tokens.refresh((error) => {
       if (error === undefined) return this.#dial()
       this.#serverErrors.add(this.#server, error)
       this.#retry(false, error, this.#settings.servers.length)
@@ -343,6 +341,7 @@ export class Connection {
   #fault({ code, message }: Fault): void {
     const error = meshErrorOf(code, `${this.#socket!.url}: ${message}`)
     this.#serverErrors.add(this.#server, error)
+    if (error.code === 'Unauthorized') this.#tokens.refused()
     if (this.#state === 'opening' && this.#resuming && error.code === 'SessionLost') {
       this.#drop('close')
       this.#callbacks.sessionLost()
@@ -378,7 +377,7 @@ export class Connection {
       failed: (server, error) => this.#serverErrors.add(server, error),
       allFailed: () => this.#handoverFailed(),
     })
-    this.#tokens.refresh(HANDOVER_TOKEN_MS, () => this.#handover?.start())
+    this.#tokens.refresh(() => this.#handover?.start())
   }
 
   #parted(): void {

@@ -8,7 +8,9 @@ import type { Clock } from '../base/clock.ts'
 import type { Settings } from '../base/connect-options.ts'
 
 /** How long the client waits for the application's function, milliseconds. */
-export const TOKEN_WAIT_MS = 10_000
+const TOKEN_WAIT_MS = 10_000
+/** The wait of a client that can go on with its last token. It must be back before its messages return to their queues. */
+const SHORT_WAIT_MS = 1_000
 /** The login is renewed after this share of its remaining time. If that brings no later expiry, the same holds again. */
 const RENEW_SHARE = 0.75
 const RENEW_MS_MIN = 1_000
@@ -26,6 +28,9 @@ export class TokenSource {
   readonly #renew: Renew
   /** Cancels the one pending step: the timer, the wait for the function, or the renewal. */
   #cancel = () => {}
+  /** The numbers of the last call of the function, of the last one that has ended, and of the one that gave `current`. */
+  readonly #calls = { begun: 0, ended: 0, taken: 0 }
+  #isRefused = false
 
   constructor(settings: Settings, clock: Clock, renew: Renew) {
     this.#settings = settings
@@ -35,10 +40,21 @@ export class TokenSource {
   }
 
   /**
-   * Gets a new token from the function, if there is one, and calls `done` within `waitMs`. If the function fails, the last
-   * token stays, and `done` gets the error only if there is none.
+   * Gets the token for a new connection. If the function fails, the last token stays, and `done` gets the error only if
+   * there is none. While the last token may still be accepted, the wait is short, and a function that hangs gets none.
    */
-  refresh(waitMs: number, done: (error?: MeshError) => void): void {
+  refresh(done: (error?: MeshError) => void): void {
+    const { begun, ended } = this.#calls
+    const isNeeded = this.current === undefined || this.#isRefused
+    this.#ask(isNeeded ? TOKEN_WAIT_MS : ended < begun ? 0 : SHORT_WAIT_MS, done)
+  }
+
+  /** Called when a node has refused the login, so that the next connection waits for another token. */
+  refused(): void {
+    this.#isRefused = true
+  }
+
+  #ask(waitMs: number, done: (error?: MeshError) => void): void {
     const { token: source, logger } = this.#settings
     if (typeof source !== 'function') return done()
     this.stop()
@@ -57,27 +73,39 @@ export class TokenSource {
       logger.warn('the token function has failed', { reason })
       done()
     }
-    const cancelTimer = this.#clock.setTimer(waitMs, () => end({ cause: `no token within ${waitMs} ms` }))
-    // A token that comes too late for this attempt serves the next one.
+    const cancelTimer = this.#clock.setTimer(waitMs, () =>
+      end({ cause: waitMs > 0 ? `no token within ${waitMs} ms` : 'it has not answered yet' }),
+    )
+    const calls = this.#calls
+    const call = ++calls.begun
     const take = async () => {
       const token: unknown = await source()
       if (typeof token !== 'string' || token.trim() === '')
         throw new TypeError('it must return a string that is not empty')
+      // A token that comes too late for this attempt serves the next one, unless a later call has answered already.
+      if (call < calls.taken) return
+      calls.taken = call
+      this.#isRefused &&= token === this.current
       this.current = token
     }
+    const answered = (failure?: { readonly cause: unknown }) => {
+      calls.ended = Math.max(calls.ended, call)
+      end(failure)
+    }
     take().then(
-      () => end(),
-      (cause: unknown) => end({ cause }),
+      () => answered(),
+      (cause: unknown) => answered({ cause }),
     )
   }
 
   /** Keeps the login of a new attachment valid until `stop`. `expiresInMs` is undefined if it does not expire. */
   keepValid(expiresInMs: number | undefined): void {
     this.stop()
+    this.#isRefused = false
     if (typeof this.#settings.token !== 'function' || typeof expiresInMs !== 'number') return
     const endMs = this.#clock.now() + expiresInMs
     const delayMs = expiresInMs > 0 ? Math.max(RENEW_MS_MIN, RENEW_SHARE * expiresInMs) : EXPIRED_RETRY_MS
-    this.#cancel = this.#clock.setTimer(delayMs, () => this.refresh(TOKEN_WAIT_MS, () => this.#send(endMs)))
+    this.#cancel = this.#clock.setTimer(delayMs, () => this.#ask(TOKEN_WAIT_MS, () => this.#send(endMs)))
   }
 
   stop(): void {

@@ -133,6 +133,58 @@ it('calls the token function for a reconnect, and reports its failure', async ()
   expect((await hanging).message).toContain('no token within 10000 ms')
 })
 
+/** A client whose token function answers at once the first time, and later when the test says so. */
+async function withSlowFunction() {
+  const scene = await start()
+  const { clock, provider, core, connect, sessions } = scene
+  const answers: ((token: string) => void)[] = []
+  const tokenOf = (sub: string, seconds = 600) => provider.token({ sub, groups: 'billing' }, { seconds })
+  const token = vi.fn(() => new Promise<string>((resolve) => answers.push(resolve)))
+  token.mockResolvedValueOnce(tokenOf('first'))
+  await connect({ token, reconnect: {} })
+  const cut = async () => {
+    const { session, epoch } = sessions()[0]!.attachment
+    core.gateway.closeConnection(session, epoch)
+    await clock.advance(0)
+  }
+  const isBackAs = (sub: string) =>
+    eventually(() => expect(sessions().map(({ user }) => user.identity?.subject)).toEqual([sub]))
+  return { ...scene, answers, tokenOf, cut, isBackAs }
+}
+
+it('reconnects with its valid token after a second while the function hangs, and then at once', async () => {
+  const { clock, cut, isBackAs } = await withSlowFunction()
+  await cut()
+  await clock.advance(1_000)
+  await isBackAs('first')
+  await cut()
+  await isBackAs('first')
+})
+
+it('keeps a newer token when an earlier call of the function answers late', async () => {
+  const { clock, answers, tokenOf, cut, isBackAs } = await withSlowFunction()
+  for (const _ of [1, 2]) {
+    await cut()
+    await clock.advance(10_000)
+    await isBackAs('first')
+  }
+  answers[1]!(tokenOf('newer'))
+  answers[0]!(tokenOf('older'))
+  await cut()
+  await clock.advance(10_000)
+  await isBackAs('newer')
+})
+
+it('waits for a slow function after its token was refused', async () => {
+  const { clock, root, core, answers, tokenOf, isBackAs } = await withSlowFunction()
+  await root.admin.setUser('billing', { trust: { 'corp:groups=billing': null } })
+  await eventually(() => expect(answers).toHaveLength(1))
+  await clock.advance(9_000)
+  answers[0]!(tokenOf('ann'))
+  await isBackAs('ann')
+  expect([core.access.failedLogins, answers.length]).toEqual([0, 1])
+})
+
 it("renews an adapter's session only for the same user, and keeps the old login after a failure", async () => {
   const { clock, provider, core, connect, sessions } = await start()
   await connect({ token: provider.token({}, { seconds: 10 }) })
