@@ -194,6 +194,11 @@ export class Access {
     return secret === undefined ? identity !== undefined : this.#options.issuers?.handles(secret.trim()) === true
   }
 
+  /** Whether a login with this identity alone can succeed. */
+  isTrusted(identity: Identity): boolean {
+    return this.isOpen || this.#users.trusting(identity).length > 0
+  }
+
   /** Unless the signature is right, only the log gets the reason for a refusal. */
   async #identityOf(credentials: Credentials, address: string): Promise<VerifiedIdentity | undefined> {
     const token = (credentials.password ?? credentials.token)?.trim()

@@ -88,6 +88,7 @@ class AmqpHandler implements ProtocolHandler {
 
   #open(socket: Socket): void {
     const { config, isDiskFull, largeBodies, logIn, memoryLevel, requestBudget } = this.#host
+    const identity = socketIdentity(socket)
     const connection: AmqpConnection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
@@ -105,7 +106,7 @@ class AmqpHandler implements ProtocolHandler {
           audit?.rejected({ action: 'openVirtualHost', subject: name }, 'Forbidden')
         }),
       connect: (login, name) => logIn(socket, login, name, { describeAmqp: () => connection.describe(socket) }),
-      hasCertificate: socketIdentity(socket) !== undefined,
+      isCertificateTrusted: identity && (() => this.#host.isTrusted(identity)),
       userOf: (client) => this.#host.userOf(RawClient.of(client).session),
       updateSecret: async (client, secret) => {
         const { session } = RawClient.of(client)

@@ -69,7 +69,7 @@ export interface ConnectionOptions {
   readonly openVirtualHost: (name: string, user: string, client: Client) => Namespace
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
-  readonly hasCertificate: boolean
+  readonly isCertificateTrusted?: (() => Promise<boolean>) | undefined
   readonly userOf: (client: Client) => string | undefined
   /** Replaces the provider's token with which the client has logged in. Rejects with MeshError. */
   readonly updateSecret: (client: Client, secret: string) => Promise<void>
@@ -178,12 +178,12 @@ export class AmqpConnection {
   }
 
   #negotiate(): Negotiation {
-    const { clock, handshakeTimeoutMs, serverProperties, openVirtualHost, hasCertificate, userOf } = this.#options
+    const { clock, handshakeTimeoutMs, serverProperties, openVirtualHost, isCertificateTrusted, userOf } = this.#options
     const stream = this.#stream
     return new Negotiation({
       serverProperties,
       openVirtualHost,
-      hasCertificate,
+      isCertificateTrusted,
       userOf,
       send: (method) => this.#stream.send(0, method),
       connect: (login, name) => this.#connect(login, name),

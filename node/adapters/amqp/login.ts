@@ -3,9 +3,9 @@ import type { Login } from '../shared/login.ts'
 import { AmqpError } from './codec/errors.ts'
 import { FieldReader } from './codec/field-reader.ts'
 
-/** EXTERNAL is offered only to a client that has presented a verified certificate. */
-export function mechanismsFor(hasCertificate: boolean): string {
-  return hasCertificate ? 'PLAIN AMQPLAIN EXTERNAL' : 'PLAIN AMQPLAIN'
+/** EXTERNAL is offered only for a certificate that a user trusts, since py-amqp prefers it even to its password. */
+export function mechanismsFor(offersExternal: boolean): string {
+  return offersExternal ? 'PLAIN AMQPLAIN EXTERNAL' : 'PLAIN AMQPLAIN'
 }
 
 /**

@@ -38,7 +38,8 @@ export interface Agreement {
 
 export interface NegotiationCallbacks {
   readonly serverProperties: Table
-  readonly hasCertificate: boolean
+  /** Undefined unless the client has presented a verified certificate. */
+  readonly isCertificateTrusted: (() => Promise<boolean>) | undefined
   /** Returns the name of the client's user, which is empty if it has none. */
   userOf(client: Client): string | undefined
   send(method: Method): void
@@ -75,7 +76,13 @@ export class Negotiation {
   }
 
   start(): void {
-    this.#callbacks.send(startMethod(this.#callbacks.serverProperties, this.#callbacks.hasCertificate))
+    const callbacks = this.#callbacks
+    if (callbacks.isCertificateTrusted === undefined) return callbacks.send(startMethod(callbacks.serverProperties))
+    callbacks.pause()
+    void callbacks.isCertificateTrusted().then((isTrusted) => {
+      callbacks.send(startMethod(callbacks.serverProperties, isTrusted))
+      callbacks.resume()
+    })
   }
 
   /** Handles the client's next handshake method. Throws AmqpError if it is out of order or its values are rejected. */
@@ -90,7 +97,7 @@ export class Negotiation {
 
   #logIn({ clientProperties, mechanism, response }: Extract<Method, { name: 'connection.start-ok' }>): void {
     this.#properties = clientProperties
-    const login = readLogin(mechanism, response, this.#callbacks.hasCertificate)
+    const login = readLogin(mechanism, response, this.#callbacks.isCertificateTrusted !== undefined)
     this.#callbacks.pause()
     this.#callbacks.connect(login, nameOf(clientProperties)).then(
       (client) => {
@@ -159,8 +166,8 @@ export class Negotiation {
   }
 }
 
-export function startMethod(serverProperties: Table, hasCertificate = false): Method {
-  const [mechanisms, locales] = [Buffer.from(mechanismsFor(hasCertificate)), Buffer.from('en_US')]
+export function startMethod(serverProperties: Table, offersExternal = false): Method {
+  const [mechanisms, locales] = [Buffer.from(mechanismsFor(offersExternal)), Buffer.from('en_US')]
   return { name: 'connection.start', versionMajor: 0, versionMinor: 9, serverProperties, mechanisms, locales }
 }
 

@@ -11,6 +11,7 @@ import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { SocketDetails } from '../../../wire/model/management/member.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import type { Identity } from '../../../wire/model/trust.ts'
 import type { Access, User } from '../../auth/access.ts'
 import type { ScramHash, ScramVerifier } from '../../auth/scram.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
@@ -108,6 +109,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
     Access,
     'authenticate' | 'claimsIdentity' | 'hasUsers' | 'isCurrent' | 'isOpen' | 'may' | 'permissionsOf'
   >
+  /** Waits until the node is ready, and resolves with whether a login with this identity alone can succeed. */
+  readonly isTrusted: (identity: Identity) => Promise<boolean>
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
   readonly may: (session: number, need: Need, subject?: string) => boolean
   /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */

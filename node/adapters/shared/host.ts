@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net'
 import type { Client, ConnectOptions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import type { Identity } from '../../../wire/model/trust.ts'
 import { type Access, type Credentials, FORMER_LOGIN } from '../../auth/access.ts'
 import { socketIdentity } from '../../auth/identity.ts'
 import type { ScramHash } from '../../auth/scram.ts'
@@ -34,7 +35,7 @@ const REQUESTS_HEAP_SHARE = 1 / 16
  */
 const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
-type Logins = 'logIn' | 'connectAs' | 'scramVerifiers' | 'accessKey' | 'rejectLogin'
+type Logins = 'logIn' | 'isTrusted' | 'connectAs' | 'scramVerifiers' | 'accessKey' | 'rejectLogin'
 
 export interface NodeContext
   extends Omit<AdapterHost, 'options' | 'origins' | 'largeBodies' | 'requestBudget' | Logins> {
@@ -76,6 +77,12 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
       await untilReady(node)
       return (user: string) => access.scramVerifier(user, hash)
     },
+    // A node that has not caught up does not know the users, and so cannot rule out that one trusts the identity.
+    isTrusted: (identity: Identity) =>
+      untilReady(node).then(
+        () => access.isTrusted(identity),
+        () => true,
+      ),
     accessKey: access.accessKey.bind(access),
     rejectLogin: access.rejectAccessKey.bind(access),
   }

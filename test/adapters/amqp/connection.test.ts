@@ -98,7 +98,6 @@ beforeAll(async () => {
           largeBodies,
           requestBudget: new RequestBudget(32 * MIB),
           handshakeTimeoutMs,
-          hasCertificate: false,
           userOf: () => '',
           updateSecret: async () => {},
           connect: (_, name) => node.connect({ name, token: '', reconnect: false, logger: false }),

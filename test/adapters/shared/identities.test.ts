@@ -179,14 +179,14 @@ describe('a certificate', () => {
     return { ports: mesh.node('n1').adapterPorts, billing: tlsOf(billing), stranger: tlsOf(stranger), none: tlsOf() }
   }
 
-  it('logs in with EXTERNAL, which only a client with one is offered', async () => {
+  it('logs in with EXTERNAL, which is offered only if a user trusts it', async () => {
     const { ports, billing, stranger, none } = await withCertificates()
     const open = (tls: object) =>
       connectAmqp(`amqps://127.0.0.1:${ports.amqp}`, { ...tls, credentials: credentials.external() })
     const channel = await closeAfterTest(await open(billing)).createChannel()
     expect(await channel.assertQueue('billing.jobs')).toMatchObject({ queue: 'billing.jobs' })
-    await expect(open(stranger)).rejects.toThrow(/403.*trusts/)
-    await expect(open(none)).rejects.toThrow('EXTERNAL is not provided')
+    for (const tls of [stranger, none]) await expect(open(tls)).rejects.toThrow('EXTERNAL is not provided')
+    await closeAfterTest(await connectAmqp(`amqps://any:root@127.0.0.1:${ports.amqp}`, stranger)).createChannel()
   })
 
   it("logs in a Kafka client without SASL, whose first request may be larger than a login's", async () => {
