@@ -22,7 +22,7 @@ export interface ActorContext {
   readonly pending: Pending
   /** The correct wall-clock time. */
   readonly wallMs: () => number
-  /** Returns true if all nodes run the newest machine version. */
+  /** Returns true if all nodes run the newest machine version. An actor asks before it uses a feature of that version. */
   readonly isUpgraded: () => boolean
   /** While true, publishers publish and requesters send requests. */
   isBusy: boolean
@@ -124,7 +124,7 @@ export class Publisher extends Actor {
     return this.random.chance(0.2) ? this.random.below(this.shared.work.bodyBytesMax) : 8
   }
 
-  /** The options of the next message. Used only if the cluster runs the newest machine version. */
+  /** The options of the next message. */
   protected options(): { readonly ttlMs?: number; readonly deliverAt?: number } {
     const { features, wallMs } = this.shared
     const { deliverAtChance, ttlChance } = features
@@ -140,7 +140,7 @@ export class Publisher extends Actor {
     const value: Value = { publisher: this.process.name, n: ++this.#n }
     const topic = this.random.pick(topics)
     const bytes = this.bodyBytes()
-    const options = this.shared.isUpgraded() ? this.options() : {}
+    const options = this.options()
     ledger.published(value, topic, options)
     const promise = client.publish(topic, { ...value, padding: new Uint8Array(bytes) }, options)
     this.follow(
@@ -155,7 +155,6 @@ export class Publisher extends Actor {
 export interface SteadySettings {
   readonly everyMs: number
   readonly bodyBytes: number
-  /** Used only if the cluster runs the newest machine version. */
   readonly ttlMs?: number
   /** The only nodes that it connects to; undefined: any. */
   readonly servers?: readonly string[]
@@ -265,12 +264,7 @@ export class Administrator extends Actor {
   }
 }
 
-/**
- * A client that waits for a newer machine version polls every 500 ms, and gives up if the next poll would be too late.
- */
-const versionPauseMs = 600
-
-/** Sets the visibility timeouts of queues. Until the machine version supports that, a call waits until its deadline. */
+/** Sets the visibility timeouts of queues. */
 export class Tuner extends Actor {
   #n = 0
 
@@ -281,13 +275,11 @@ export class Tuner extends Actor {
   }
 
   #tune(client: Client, next: () => void): void {
-    const { isUpgraded, ledger, work } = this.shared
-    const { clock, name } = this.process
+    const { ledger, work } = this.shared
+    const { name } = this.process
     const queue = this.random.pick(ledger.queues)
     // Each call sets another value, so that the ledger can tell which call took effect.
     const visibilityTimeoutMs = this.random.pick([700, 3_000, 30_000]) + ++this.#n
-    const wasUpgraded = isUpgraded()
-    const begunMs = clock.now()
     ledger.tunes(queue, visibilityTimeoutMs)
     const declared = client.queue(queue).declare({ visibilityTimeoutMs })
     const done = () => {
@@ -299,10 +291,8 @@ export class Tuner extends Actor {
       done,
       ({ code, outcome, message }) => {
         ledger.tuned(queue, visibilityTimeoutMs, outcome)
-        if (code === 'Unsupported' && wasUpgraded)
+        if (code === 'Unsupported')
           throw new Violation('a call needs only the machine version in effect', `${name}: ${message}`)
-        if (clock.now() - begunMs < work.publishTimeoutMs - versionPauseMs && code !== 'Closed')
-          throw new Violation('a call waits for a newer machine version until its deadline', `${name}: ${message}`)
         next()
       },
     )

@@ -1,7 +1,4 @@
-/**
- * The features of the newest machine version that a run uses, in addition to the parameters of swarm.ts. They are used
- * only once all nodes run that version.
- */
+/** The features that a run uses, in addition to the parameters of swarm.ts. */
 import type { Random } from '../support/random.ts'
 
 /** The trials that can run on the healed cluster, before the final check. */

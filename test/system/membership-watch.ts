@@ -5,7 +5,6 @@
  * does not depend on the leader's own view.
  */
 import { isAmong, type Member, type Membership } from '../../raft/base/membership.ts'
-import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Network } from './network.ts'
 import { allowedBy, type Installation } from './program.ts'
@@ -13,7 +12,7 @@ import type { Host } from './socket.ts'
 
 export class MembershipWatch {
   /** The newest machine version that a log entry of any node names. */
-  machineVersion = FIRST_MACHINE_VERSION
+  machineVersion = 0
   readonly #network: Network
   readonly #onRaise: (leader: string) => void
 
@@ -31,8 +30,6 @@ export class MembershipWatch {
   writes(leader: Host, before: Membership | undefined, now: Membership): void {
     const version = versionOf(now)
     if (before === undefined) this.#checkBootstrap(leader, now)
-    // Every program supports the first version.
-    if (version === FIRST_MACHINE_VERSION) return
     const isRaise = version > versionOf(before)
     for (const member of [...now.voters, ...now.learners]) {
       const isNew = before === undefined || !isAmong([...before.voters, ...before.learners], member)
@@ -43,9 +40,8 @@ export class MembershipWatch {
     if (isRaise && before !== undefined) this.#onRaise(leader.name)
   }
 
-  /** A member must account for an older version. Releases up to 0.6.0 chose the first one if a link had just ended. */
+  /** A member must account for an older version. */
   #checkBootstrap(leader: Host, membership: Membership): void {
-    if (leader.installation === undefined || knownTo(leader.installation) < MACHINE_VERSION) return
     const version = versionOf(membership)
     const processes = [leader, ...membership.voters.flatMap(({ id }) => this.#network.linked(leader, id))]
     if (processes.some(({ installation }) => installation && allowedBy(installation) <= version)) return
@@ -67,5 +63,5 @@ function knownTo({ program }: Installation): number {
 }
 
 function versionOf(membership: Membership | undefined): number {
-  return membership?.machineVersion ?? FIRST_MACHINE_VERSION
+  return membership?.machineVersion ?? 0
 }

@@ -175,17 +175,11 @@ const members: readonly Mutation[] = [
 ]
 
 const versions: readonly Mutation[] = [
-  mutate(
-    'take a command before its rules are in force',
-    'old and new programs apply an entry alike until the raise',
-    [
-      'node/machine/commands/table.ts',
-      'return command !== undefined && command.machineVersion <= state.machineVersion ? command : undefined',
-      'return command',
-    ],
-    // Otherwise a client waits for the raise.
-    ['node/members/machine-upgrade.ts', 'return { version: inForce(), known,', 'return { version: known, known,'],
-  ),
+  mutate('change a rule of the previous machine version', 'old and new programs apply an entry alike until the raise', [
+    'node/machine/base/rules.ts',
+    '  storesDeliveryTimes: 4,',
+    '  storesDeliveryTimes: MACHINE_VERSION,',
+  ]),
   mutate('miss a raise while catching up after a start', 'the rules change at the same entry on each member', [
     'node/replica/replica.ts',
     'if (machineVersion !== undefined) this.machine.raise(machineVersion)',

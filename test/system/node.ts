@@ -14,7 +14,6 @@ import { type Heap, HeapWatch } from '../../node/memory/heap-watch.ts'
 import type { NodeStorage } from '../../node/storage/open-storage.ts'
 import type { Wal } from '../../node/storage/wal.ts'
 import type { GroupId, LogStorage, Member, Membership, Message, Term } from '../../raft/index.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { NodeClock } from '../simulation/node-clock.ts'
 import type { Scheduler } from '../simulation/scheduler.ts'
 import type { Trace } from '../simulation/trace.ts'
@@ -134,9 +133,7 @@ export class SimulatedNode {
 
   /** The machine version in effect on this node; 0 while the process is down. */
   get machineVersion(): number {
-    const { core } = this.#current ?? {}
-    // The machine of release 0.1.0 has no such property.
-    return core === undefined ? 0 : (core.replica.machine.version ?? FIRST_MACHINE_VERSION)
+    return this.#current?.core?.replica.machine.version ?? 0
   }
 
   /** True if the process runs another program than the installed one, or does not know all addresses. */
@@ -386,7 +383,7 @@ export class SimulatedNode {
       },
     })
     state.core = core
-    if (state.installation !== this.#world.installations.released) this.#blockInLongScripts(core, clock)
+    this.#blockInLongScripts(core, clock)
     network.listen(state.host, 'client', takeClient)
     network.listen(state.host, 'peer', takePeer)
     for (const [name, { take }] of Object.entries(adapters)) network.listen(state.host, name, take)

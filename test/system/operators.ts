@@ -5,9 +5,8 @@ import { Actor } from './actors.ts'
 /** Limits the lengths of queues while other clients publish, and unsets the limits when they are idle. */
 export class Limiter extends Actor {
   protected work(client: Client): void {
-    const { isBusy, isUpgraded, ledger, work } = this.shared
+    const { isBusy, ledger, work } = this.shared
     const next = () => this.after(this.random.exponential(400), () => this.work(client))
-    if (!isUpgraded()) return next()
     const limit = { maxLength: this.random.pick([2, 10, 50]), overflow: 'reject' } as const
     const changes = isBusy ? limit : { maxLength: null, overflow: null }
     const queues = isBusy ? [this.random.pick(ledger.queues)] : ledger.queues

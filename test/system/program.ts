@@ -1,4 +1,5 @@
 /** The interface through which the simulator runs a node's program, whatever its release. */
+import type { BucketError } from '../../node/bucket/store.ts'
 import type { readCheckpoint } from '../../node/checkpointing/read-checkpoint.ts'
 import type { parseNodeOptions } from '../../node/config/config.ts'
 import type { NodeCore } from '../../node/core/core.ts'
@@ -9,8 +10,9 @@ import type { openStorage } from '../../node/storage/open-storage.ts'
 import type { DamagedValueError } from '../../node/storage/store/store.ts'
 import type { Message } from '../../raft/index.ts'
 
-/** The parts that are the same in every release. */
+/** The parts that are the same in both programs. */
 export interface ProgramParts {
+  readonly BucketError: typeof BucketError
   readonly DamagedLogError: typeof DamagedLogError
   readonly DamagedValueError: typeof DamagedValueError
   readonly IdentityError: typeof IdentityError

@@ -1,7 +1,8 @@
 /**
- * The programs that a simulated node can run: the present sources, and release 0.1.0 (released-program.ts). Both get
- * the same simulated clock, disk and network.
+ * The programs that a simulated node can run: the present sources, and the previous release. Both get the same
+ * simulated clock, disk and network.
  */
+import { BucketError } from '../../node/bucket/store.ts'
 import { readCheckpoint } from '../../node/checkpointing/read-checkpoint.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
 import { NodeCore } from '../../node/core/core.ts'
@@ -11,14 +12,16 @@ import { DamagedLogError, IdentityError, StorageFailedError } from '../../node/s
 import { openStorage } from '../../node/storage/open-storage.ts'
 import { DamagedValueError } from '../../node/storage/store/store.ts'
 import type { Message } from '../../raft/index.ts'
-import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { NEWEST_RELEASE } from '../releases/releases.ts'
 import { observed } from './observed.ts'
-import type { Installation, Program } from './program.ts'
-import { releasedProgram, withReplica } from './released-program.ts'
+import type { Installation, Program, ProgramParts } from './program.ts'
+import { importRelease } from './released-program.ts'
 import { certificateOf } from './socket.ts'
 import type { Release } from './swarm.ts'
 
 export const presentProgram: Program = {
+  BucketError,
   DamagedLogError,
   DamagedValueError,
   IdentityError,
@@ -30,19 +33,18 @@ export const presentProgram: Program = {
   assemble: assemblerOf({ Mesh, NodeCore, selfOf }),
 }
 
-export interface CoreParts {
+interface CoreParts {
   readonly Mesh: typeof Mesh
   readonly NodeCore: typeof NodeCore
   readonly selfOf: typeof selfOf
 }
 
-/** For the present program, and for a release whose parts have the same interfaces. */
-export function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['assemble'] {
+function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['assemble'] {
   return ({ links, onSend, ...options }) => {
     const versions = () => core.machineUpgrade.versions
     const mesh = new Mesh({ ...links, self: selfOf(options.storage.identity, undefined, versions) })
     const send = (message: Message) => onSend(message, () => mesh.send(message))
-    const core: NodeCore = withReplica(new NodeCore({ ...options, mesh: observed(mesh, { send }) }))
+    const core: NodeCore = new NodeCore({ ...options, mesh: observed(mesh, { send }) })
     return {
       core,
       takeClient: (socket) => core.gateway.adopt(socket, { identity: certificateOf(socket) }),
@@ -51,13 +53,31 @@ export function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['ass
   }
 }
 
+/** The paths are those of the previous release, and must not follow a move in the present sources. */
+const exportsOfRelease = `
+export { BucketError } from './dist/node/bucket/store.js'
+export { readCheckpoint } from './dist/node/checkpointing/read-checkpoint.js'
+export { parseNodeOptions } from './dist/node/config/config.js'
+export { NodeCore } from './dist/node/core/core.js'
+export { selfOf } from './dist/node/peers/handshake.js'
+export { Mesh } from './dist/node/peers/mesh.js'
+export { DamagedLogError, IdentityError, StorageFailedError } from './dist/node/storage/errors.js'
+export { openStorage } from './dist/node/storage/open-storage.js'
+export { DamagedValueError } from './dist/node/storage/store/store.js'
+`
+
+/** The first call in a process loads the previous release. */
+export async function releasedProgram(): Promise<Program> {
+  const parts = await importRelease<ProgramParts & CoreParts>(exportsOfRelease)
+  return { ...parts, machineVersion: NEWEST_RELEASE.machineVersion, assemble: assemblerOf(parts) }
+}
+
 export type Installations = Readonly<Record<Release, Installation>>
 
-/** The first call in a process loads the released program. */
-export async function installations(): Promise<Installations> {
+export function installationsOf(present: Program, released: Program): Installations {
   return {
-    present: { program: presentProgram },
-    heldBack: { program: presentProgram, machineVersionMax: FIRST_MACHINE_VERSION },
-    released: { program: await releasedProgram() },
+    present: { program: present },
+    heldBack: { program: present, machineVersionMax: NEWEST_RELEASE.machineVersion },
+    released: { program: released },
   }
 }

@@ -50,7 +50,6 @@ replay('system:protocols', runProtocolSeed, [
   // Mistakes of the simulator
   ['the audit read at a node with hidden damage, and counted its exit as a failure', 168],
   ['a node that was held back did not stall in long scripts', 189],
-  ['the error with which release 0.4.0 refuses a newer machine version was unknown', 200],
   ['a fault destroyed the only copies of a segment while a node lagged', 249_769_290],
   ['the exit of a node that is too old was simulated as a power failure', 61_155_157],
   ['the audit used Kafka at a node without adapters', 70_000_015],

@@ -24,7 +24,7 @@ import { Network, normalConditions } from './network.ts'
 import { EPOCH_MS, SimulatedNode, type World } from './node.ts'
 import { Oracle } from './oracle.ts'
 import { Pending } from './pending.ts'
-import { type Installations, installations } from './programs.ts'
+import { type Installations, installationsOf, presentProgram, releasedProgram } from './programs.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 import { type ActorClass, Workload } from './workload.ts'
 
@@ -94,7 +94,8 @@ export async function runSeed(
   guest?: ActorClass,
   extension?: Extension,
 ): Promise<RunResult<RunCounts>> {
-  const run = new Run(seed, options, extension?.installations ?? (await installations()), guest, extension)
+  const installations = extension?.installations ?? installationsOf(presentProgram, await releasedProgram())
+  const run = new Run(seed, options, installations, guest, extension)
   return run.execute(extension)
 }
 
@@ -259,7 +260,7 @@ class Run {
     }
     if (extension !== undefined) await extension.check(context)
     const { trial } = this.#features
-    if (trial !== undefined && this.#shared.isUpgraded()) await runTrial(trial, context)
+    if (trial !== undefined) await runTrial(trial, context)
     await runFinalCheck(this.#swarm.finalCheck, context)
   }
 
@@ -319,10 +320,9 @@ class Run {
     }
   }
 
-  /** Checks each node of the present program, and then ends the delays, since the final checks have time limits. */
+  /** Checks each node, and then ends the delays, since the final checks have time limits. */
   async #servesAtDistance(): Promise<void> {
-    // In releases up to 0.6.0, a distant follower answers no read.
-    const waiting = new Set(this.#nodes.filter(({ release }) => release !== 'released').map(({ id }) => id))
+    const waiting = new Set(this.#nodes.map(({ id }) => id))
     for (const id of waiting) {
       const process = new SimulatedClient(`probe-${id}`, this.#network, this.#random.fork(), 0)
       const done = () => {
@@ -369,13 +369,12 @@ class Run {
 
   #checkResults(): void {
     this.#ledger.checkPublishes()
-    const isUpgraded = this.#shared.isUpgraded()
     for (const { id, core } of this.#nodes) {
       if (core === undefined) continue
       this.#oracle.compare(id, core.replica.machine)
       const { machine } = core.replica
       for (const queue of this.#ledger.queues) this.#ledger.checkStats(queue, machine.queues.stats(queue)!)
-      if (isUpgraded) this.#ledger.checkDeadLetters(machine.queues.deadLetters('meshmq.dead-letters'))
+      this.#ledger.checkDeadLetters(machine.queues.deadLetters('meshmq.dead-letters'))
     }
   }
 

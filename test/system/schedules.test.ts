@@ -25,7 +25,6 @@ function ticker(ticks: Ticks) {
   return class extends Actor {
     protected work(client: Client): void {
       const again = () => this.after(300, () => this.work(client))
-      if (!this.shared.isUpgraded()) return again()
       if (this.shared.isBusy) this.follow(this.#disturb(client), again, again)
       else this.follow(this.watch('list ticks', 120_000, this.#list(client)), () => {}, again)
     }

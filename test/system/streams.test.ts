@@ -73,7 +73,6 @@ function streamer(history: History) {
     protected work(client: Client): void {
       const again = () => this.after(300, () => this.work(client))
       if (!this.shared.isBusy) return
-      if (!this.shared.isUpgraded()) return again()
       const settings = { retention: 'forever', bind: 'a.*', partitions: PARTITIONS, segmentBytes: 16_384 } as const
       const begin = () => {
         history.isDeclared = true

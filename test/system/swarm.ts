@@ -4,7 +4,6 @@
  *
  * Later draws decide only when a fault occurs and which process it hits.
  */
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { type DiskLatency, fastDisk } from '../simulation/disk.ts'
 import { drawFaults, type Fault } from '../simulation/fault.ts'
 import type { Random } from '../support/random.ts'
@@ -53,16 +52,14 @@ export interface CriticalFaults {
 }
 
 /**
- * The program of a node: the present one, the present one limited to an earlier release's machine version, or that
+ * The program of a node: the present one, the present one limited to the previous release's machine version, or that
  * release.
  */
 export const releases = ['present', 'heldBack', 'released'] as const
 export type Release = (typeof releases)[number]
 
-/** How a cluster is upgraded from an earlier release to the present one. */
+/** How a cluster is upgraded from the previous release to the present one. */
 export interface Upgrade {
-  /** The machine version of the earlier release. */
-  readonly from: number
   /** The first program of each node. */
   readonly first: readonly Release[]
   /** How long operators hold the cluster back, so that they can return to the old release. */
@@ -189,7 +186,6 @@ function drawUpgrade(random: Random, { nodes, faultMs }: Pick<Swarm, 'nodes' | '
   // At least one node holds the cluster back from the beginning.
   first[random.below(nodes)] = random.pick(['heldBack', 'released'])
   return {
-    from: FIRST_MACHINE_VERSION,
     first,
     heldMs: random.chance(0.15) ? Number.POSITIVE_INFINITY : random.between(0, 0.6 * faultMs),
     changeEveryMs: random.pick([1_000, 3_000]),

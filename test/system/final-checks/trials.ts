@@ -1,4 +1,4 @@
-/** Trials: scenarios that a healed cluster must pass if it runs the newest machine version. */
+/** Trials: scenarios that a healed cluster must pass. */
 import { Violation } from '../../simulation/violation.ts'
 import type { TrialKind } from '../features.ts'
 import type { FinalCheck } from './context.ts'

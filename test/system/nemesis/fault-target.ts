@@ -23,7 +23,7 @@ export interface NemesisCounts {
   installations: number
   /** Runs in which nodes of two releases formed a cluster. */
   mixedRuns: number
-  /** Runs in which operators kept the cluster at the first machine version to the end. */
+  /** Runs in which operators kept the cluster at the previous machine version to the end. */
   heldRuns: number
   /** Raises of the machine version that a leader wrote to its log. */
   raises: number

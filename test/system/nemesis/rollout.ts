@@ -5,6 +5,7 @@
  * be installed by mistake. Nodes restart one at a time, regardless of other faults.
  */
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { NEWEST_RELEASE } from '../../releases/releases.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Release, Upgrade } from '../swarm.ts'
 import type { FaultTarget } from './fault-target.ts'
@@ -32,7 +33,7 @@ export class Rollout {
   get isDone(): boolean {
     const { nodes, swarm } = this.#target
     if (swarm.upgrade === undefined) return true
-    const version = this.#isDecided ? MACHINE_VERSION : swarm.upgrade.from
+    const version = this.#isDecided ? MACHINE_VERSION : NEWEST_RELEASE.machineVersion
     return nodes.every((node) => !node.isOutdated && node.machineVersion === version)
   }
 

@@ -202,13 +202,14 @@ export async function replaceNode(world: World): Promise<void> {
   })
 }
 
-/** Upgrades a cluster whose folder has no claim yet. The new configuration may have a wrong endpoint. */
+/** Upgrades a cluster that was held back. The new configuration may have a wrong endpoint. */
 export async function upgrade(world: World): Promise<void> {
   const { production, stores } = world
   const isWrong = (await production.offloaded()).length > 0 && world.draws('wrongEndpoints', 0.5)
   world.note('upgrades')
   await production.stop()
   for (const node of production.nodes) node.release = 'present'
+  stores.create('test', stores.name)
   if (isWrong) production.configure('test')
   await production.start()
   await world.retry(SUCCEEDS, async () => {
@@ -216,8 +217,6 @@ export async function upgrade(world: World): Promise<void> {
     await production.leader.core!.operations.run({ what: 'upgrade', timeoutMs: 5_000 })
   })
   await production.caughtUp()
-  // The test store appears only now, since nothing protects a cluster at the former machine version.
-  stores.create('test', stores.name)
   await world.sleep(8_000)
   production.configure('real')
   if (isWrong) await production.restart()

@@ -1,7 +1,6 @@
 /** The bugs that the simulated operator must detect. They are applied to a bundle, never to the sources. */
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
 
-const CLAIMS = 'node/bucket/claims/claims.ts'
 const FOLDER = 'node/bucket/claims/folder.ts'
 const NOTICES = 'node/bucket/claims/notices.ts'
 const NEXT_PAGE = 'client/link/next-page.ts'
@@ -25,11 +24,6 @@ export const mutations: readonly Mutation[] = [
   mutate('take any store for ours', OUR_STORE, [FOLDER, ' && claims.some(({ index }) => index >= last.index)', '']),
   mutate('take an old copy of the bucket for ours', OUR_STORE, [FOLDER, 'index >= last.index', 'index >= 0']),
   mutate('name no endpoint in the alarm', OUR_STORE, [FOLDER, 'store(name).endpoint?.() ?? ', '']),
-  mutate('write a first claim into any store', 'a folder gets its first claim once the store has shown its objects', [
-    CLAIMS,
-    'if (newest.length === 0) return undefined',
-    'if (newest.length >= 0) return undefined',
-  ]),
   mutate('set an empty bucket', 'bucket set accepts only a bucket with our claims or objects', [
     'node/bucket/claims/claim-bucket.ts',
     '&& !acceptsMissing)',

@@ -7,7 +7,7 @@ import { NEWEST_RELEASE } from '../../releases/releases.ts'
 import { failureOf, type RunOptions, type RunResult } from '../../simulation/result.ts'
 import { drawDistance, SERVES_AT_A_DISTANCE, writeAndRead } from '../distance.ts'
 import { simulatePlatform } from '../protocols/platform.ts'
-import { installationsWithAdapters } from '../protocols/programs.ts'
+import { withAdapters } from '../protocols/programs.ts'
 import { audit, checkStreams, untilOffloaded } from './audit.ts'
 import {
   damageBeforeEviction,
@@ -68,13 +68,11 @@ const withLinks: readonly Procedure[] = [
   loseProduction,
 ]
 const PROCEDURES = 4
-/** The last machine version without claims. */
-const FORMER_VERSION = 6
 
 async function operate(world: World): Promise<void> {
   const { random, settings, stores } = world
   const { nodes, deleteAfterMs, faultEveryMs, hasLinks } = settings
-  const heldBackAt = random.chance(0.15) ? FORMER_VERSION : undefined
+  const heldBackAt = random.chance(0.15) ? NEWEST_RELEASE.machineVersion : undefined
   const plan = Array.from({ length: PROCEDURES }, () => random.fork())
   world.trace.note('settings', JSON.stringify(settings))
   world.production = world.addSite('production', { nodes, heldBackAt })
@@ -127,7 +125,7 @@ async function checkEachNode(world: World): Promise<void> {
 
 export async function runOperatorSeed(seed: number, { print }: RunOptions = {}): Promise<RunResult<Counts>> {
   const world = new World(seed, print)
-  world.program = (await installationsWithAdapters(NEWEST_RELEASE, undefined)).present.program
+  world.program = withAdapters
   world.distance = drawDistance(seed)
   const restorePlatform = simulatePlatform(world.scheduler, world.noise.fork())
   const observe = () => {

@@ -31,8 +31,8 @@ async function readStream(context: Context, protocol: Protocol, stream: string, 
 export const streamReader: Role = (context) => async () => {
   const { history, random } = context
   const protocol = random.pick(protocols)
-  // XRANGE ends before an open transaction, and so does the SDK's reader at a node of release 0.3.0.
-  const mustBeComplete = protocol === 'kafka' || (protocol === 'sdk' && history.hasVersion6)
+  // XRANGE ends before an open transaction.
+  const mustBeComplete = protocol !== 'redis'
   await readStream(context, protocol, random.pick(STREAMS), mustBeComplete)
   history.counts.streamReads++
 }

@@ -56,5 +56,5 @@ export async function checkTable({ sdk, kafka, history }: Context, topic: string
   if (unknown.size === 0 && !isUpperBound && messages !== keys)
     throw new Violation('statistics count the keys of a compacted topic', `${topic} has ${keys}, not ${messages}`)
   const { records, next = 0 } = await kafka.use((client) => client.fetch(topic, 0))
-  if (history.hasVersion6 && records.length < next) history.counts.cleanedReads++
+  if (records.length < next) history.counts.cleanedReads++
 }

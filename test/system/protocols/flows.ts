@@ -27,7 +27,6 @@ export const flowWorker: Role = ({ sdk, history, random, create }) => {
     history.confirm([parent, ...children])
   }
   return async () => {
-    if (!history.hasVersion6) return
     await declare()
     await createFlow()
     for (const name of [CHILDREN, PARENTS]) {

@@ -45,8 +45,6 @@ export class History {
   readonly offsets = { tried: -1, committed: -1 }
   /** All nodes have reached the present machine version. */
   isUpgraded = false
-  /** All nodes have reached machine version 6, which many operations need. */
-  hasVersion6 = false
   /** A logical clock that orders receives and removals. */
   time = 0
   readonly #messages = new Map<string, Written>()

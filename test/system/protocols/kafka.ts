@@ -47,7 +47,7 @@ export async function produce(
   const records = batch.map(({ body }) => body)
   for (let attempt = 1; ; attempt++) {
     try {
-      // From machine version 6 on, a compressed batch is stored as it is.
+      // A compressed batch is stored as it is.
       const format = compression ?? (random.chance(0.5) ? GZIP : {})
       const options = { ...format, producer, sequence, timeoutMs: random.chance(0.1) ? 1 : 1_500 }
       const { baseOffset } = await kafka.use((client) => client.produce(target, records, options).then(succeeded))

@@ -30,7 +30,7 @@ export function drawStalls(nodes: readonly SimulatedNode[], random: Random, msMi
 export const longScripter: Role = ({ name, redis, history, random }) => {
   let [sent, confirmed] = [0, 0]
   return async () => {
-    if (!history.isUpgraded || sent === SCRIPTS_MAX || random.chance(0.7)) return
+    if (sent === SCRIPTS_MAX || random.chance(0.7)) return
     sent++
     const count = await redis.use((client) => client.call<number>('EVAL', LONG_INCREMENT, 1, name), REPLY_MS)
     if (count < ++confirmed || count > sent) {

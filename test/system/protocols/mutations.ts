@@ -1,5 +1,6 @@
 /** The bugs that the runs with protocol adapters must detect. They are applied to a bundle, never to the sources. */
 import type { Rules } from '../../../node/machine/base/rules.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
 
 /** Moves a rule of machine version 6 to another version. */
@@ -52,31 +53,16 @@ export const mutations: readonly Mutation[] = [
   mutate("keep the first creator's defaults", 'the order of starts does not matter', without('mergesDefaults')),
   mutate('give a stream no dead letters', 'dead letters reach streams', without('deadLettersReachStreams')),
   mutate(
-    'record the markers of transactions before the raise',
-    'under machine version 5, the state is that of release 0.3.0',
-    ruleFrom(5, 'countsConfirmedMessages'),
+    'record the markers of transactions only after the raise',
+    'until the raise, the state is that of the previous release',
+    ruleFrom(MACHINE_VERSION, 'countsConfirmedMessages'),
   ),
-  mutate(
-    'record no markers of transactions under machine version 6',
-    'under machine version 6, the state is that of release 0.4.0',
-    ruleFrom(7, 'countsConfirmedMessages'),
-  ),
-  mutate('claim the folder before the raise', 'a folder has no claim under machine version 6', [
-    'node/machine/base/rules.ts',
-    '  hasClaims: 7,',
-    '  hasClaims: 6,',
-  ]),
-  mutate('claim no folder after the raise', 'an upgraded cluster claims its folder', [
+  mutate('claim no folder', 'a cluster claims its folder', [
     'node/machine/base/rules.ts',
     '  hasClaims: 7,',
     '  hasClaims: Infinity,',
   ]),
-  mutate(
-    'write batches and pipelines under their own kinds before the raise',
-    'under machine version 5, release 0.3.0 can apply every frame',
-    ruleFrom(5, 'hasExtendedFrames'),
-  ),
-  mutate('apply no frame with an extended header', 'from the raise on, batches and pipelines have their own kinds', [
+  mutate('apply no frame with an extended header', 'batches and pipelines have their own kinds', [
     'node/machine/apply/frame.ts',
     'context.state.rules.hasExtendedFrames && publishHeader.isExtended(view, at)',
     'false',

@@ -68,7 +68,6 @@ const shareWithValue: Use = async (context, name) => {
 export const nameSharer: Role = (context) => {
   let names = 0
   return async () => {
-    if (!context.history.hasVersion6) return
     await context.random.pick([shareStream, shareWithValue])(context, `${context.name.replace('.', '-')}-${++names}`)
   }
 }

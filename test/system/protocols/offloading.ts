@@ -1,8 +1,7 @@
-/** Clients that fill an offloading stream and copy it with a link, in the runs that upgrade from release 0.4.0 or later. */
+/** Clients that fill an offloading stream and copy it with a link, in the runs with an upgrade. */
 import { runLink } from '../../../client/index.ts'
 import type { SimulatedBucket } from '../../bucket/simulated.ts'
 import { Violation } from '../../simulation/violation.ts'
-import type { ActorContext } from '../actors.ts'
 import type { CheckContext } from '../final-checks/context.ts'
 import type { History, Written } from './history.ts'
 import { type Context, once, type Role } from './role.ts'
@@ -59,22 +58,11 @@ export async function checkLink(context: Context, source: readonly Written[]): P
   history.counts.linkedMessages += copies.length
 }
 
-/** Nodes of release 0.4.0 know no claims, and would delete them as orphans. */
-export function forbidEarlyClaims(store: SimulatedBucket, isRaised: () => boolean, guard: ActorContext['guard']): void {
-  store.fault = ({ node, method, key }) => {
-    guard(() => {
-      if (method === 'put' && isClaim(key) && !isRaised())
-        throw new Violation('a folder has no claim under machine version 6', `${node} writes ${key}`)
-    })
-    return false
-  }
-}
-
-/** After the upgrade, the folder that was in use gains a claim without an operator's step. */
-export async function checkClaim(store: SimulatedBucket, history: History, { run, shared }: CheckContext) {
-  if (!shared.isUpgraded() || history.confirmed(OFFLOADED).length === 0) return
+/** The folder that is in use has a claim, whichever release has led. */
+export async function checkClaim(store: SimulatedBucket, history: History, { run }: CheckContext) {
+  if (history.confirmed(OFFLOADED).length === 0) return
   const hasClaim = () => [...store.objects.keys()].some(isClaim)
   await run(CLAIM_MS, hasClaim)
-  if (!hasClaim()) throw new Violation('an upgraded cluster claims its folder', [...store.objects.keys()].join(' '))
+  if (!hasClaim()) throw new Violation('a cluster claims its folder', [...store.objects.keys()].join(' '))
   history.counts.claimedFolders++
 }

@@ -62,7 +62,7 @@ export const redisWorker: Role = ({ name, redis, history, random }) => {
         }
         return history.removed(job)
       }
-      const toFront = history.hasVersion6 && random.chance(0.7)
+      const toFront = random.chance(0.7)
       const replies = await client.transact([remove, [toFront ? 'RPUSH' : 'LPUSH', JOBS, body]])
       if (replies instanceof CallFailed) throw replies
       if (toFront) history.counts.frontPushes++
@@ -118,7 +118,6 @@ export async function readWithRedis({ redis, history }: Context, stream: string)
 export const redisExpirer: Role = ({ name, redis, history, random, create }) => {
   let keys = 0
   return async () => {
-    if (!history.hasVersion6) return
     const key = `reply-${name}-${++keys}`
     const isList = random.chance(0.7)
     const message = create(key)[0]!
@@ -160,7 +159,7 @@ export const redisScripter: Role = ({ name, redis, history, random, create }) =>
       client.send([[...command, ...messages.map(({ body }) => body)]])
       const reply = await client.reply()
       for (const message of messages) record(history, message, reply)
-      if (!history.isUpgraded || random.chance(0.3)) return
+      if (random.chance(0.3)) return
       const bodies = await client.call<string[]>(random.pick(['EVAL', 'EVAL_RO']), READ_ALL, 1, key)
       const read = bodies.map((body) => history.read(body))
       const confirmed = written.filter(({ outcome }) => outcome === 'confirmed')

@@ -1,11 +1,10 @@
 /**
  * One run of the whole-system simulator in which the nodes run their real adapters, and clients of Kafka, Redis, SQS, SNS
- * and the SDK use the same names. Upgrades from release 0.4.0 or later have a bucket and a link in use.
+ * and the SDK use the same names. Upgrades have a bucket and a link in use.
  *
  * These runs have seeds of their own, so that a new operation here changes no recorded seed of the other runs.
  */
 import { SimulatedBucket } from '../../bucket/simulated.ts'
-import { NEWEST_RELEASE, type Release, releasesFrom } from '../../releases/releases.ts'
 import type { RunOptions, RunResult } from '../../simulation/result.ts'
 import { Random } from '../../support/random.ts'
 import { noFeatures } from '../features.ts'
@@ -20,7 +19,7 @@ import { History } from './history.ts'
 import { kafkaMember, kafkaProducer, kafkaTransactor } from './kafka.ts'
 import { drawStalls, longScripter, stallTrial } from './long-scripts.ts'
 import { nameSharer } from './new-names.ts'
-import { checkClaim, forbidEarlyClaims, linkRunner, offloadingWriter } from './offloading.ts'
+import { checkClaim, linkRunner, offloadingWriter } from './offloading.ts'
 import { simulatePlatform } from './platform.ts'
 import { installationsWithAdapters } from './programs.ts'
 import { redisExpirer, redisMember, redisScripter, redisWorker, redisWriter } from './redis.ts'
@@ -62,8 +61,6 @@ const SCRIPT_SEEDS = 7
 const LONG_SCRIPT_SEEDS = 8
 /** One seed in this many, beginning with seed 1, ends with a long script on the healed cluster. */
 const STALL_TRIAL_SEEDS = 4
-/** Half of the upgrades begin at the newest release, and the others at one of these. */
-const OLDER_RELEASES = releasesFrom('0.3.0').slice(0, -1)
 /** One seed in this many damages segment files, at these mean intervals. */
 const DAMAGE_SEEDS = 3
 const DAMAGE_EVERY_MS = 700
@@ -74,17 +71,15 @@ export async function runProtocolSeed(
 ): Promise<RunResult<RunCounts & ProtocolCounts>> {
   const random = new Random(seed).fork().fork()
   const history = new History()
-  const release = releaseOf(seed)
-  const store = release.machineVersion >= 6 ? new SimulatedBucket() : undefined
+  const store = new SimulatedBucket()
   const result = await runSeed(seed, options, undefined, {
-    installations: await installationsWithAdapters(release, store),
+    installations: await installationsWithAdapters(store),
     features: noFeatures,
-    adjust: (swarm) => adjust(swarm, release),
+    adjust,
     setUp: (scheduler) => simulatePlatform(scheduler, random.fork()),
     disturb({ workload, shared, network, nodes }) {
       const isActive = () => {
         history.isUpgraded ||= shared.isUpgraded()
-        history.hasVersion6 ||= nodes.every(({ machineVersion }) => machineVersion >= 6)
         return shared.isBusy
       }
       const damage = () => {
@@ -102,9 +97,7 @@ export async function runProtocolSeed(
       }
       if (seed % LONG_SCRIPT_SEEDS === 0) drawStalls(nodes, random.fork(), 700)
       const isUpgrading = nodes.some((node) => node.release !== 'present')
-      const bucketRoles = store && isUpgrading ? { offloadingWriter, linkRunner } : {}
-      const isRaised = () => nodes.some(({ machineVersion }) => machineVersion > 6)
-      if (store) forbidEarlyClaims(store, isRaised, shared.guard)
+      const bucketRoles = isUpgrading ? { offloadingWriter, linkRunner } : {}
       for (const [name, role] of Object.entries({ ...roles, ...rare, ...bucketRoles })) {
         if (!(name in bucketRoles) && !random.chance(ROLE_CHANCE)) continue
         const onFailure = ({ message }: Error) => {
@@ -116,30 +109,23 @@ export async function runProtocolSeed(
       }
     },
     async check(cluster) {
-      if (store) await checkClaim(store, history, cluster)
+      await checkClaim(store, history, cluster)
       await audit(history, cluster)
       if (seed % STALL_TRIAL_SEEDS !== 1 || !cluster.shared.isUpgraded()) return
       // In every other trial the leader is the fastest node, which is the hardest case for locks.
       await stallTrial(history, cluster, seed % (2 * STALL_TRIAL_SEEDS) === 1)
     },
   })
-  history.counts.offloadedSegments = store?.segmentKeys.length ?? 0
+  history.counts.offloadedSegments = store.segmentKeys.length
   return { ...result, counts: { ...result.counts, ...history.counts } }
 }
 
-/** Draws from a generator of its own, so that a further release changes no other draw. */
-function releaseOf(seed: number): Release {
-  const random = new Random(-seed)
-  return random.chance(0.5) ? NEWEST_RELEASE : random.pick(OLDER_RELEASES)
-}
-
 /** Keeps the faults, and reduces the usual workload to light traffic on a queue that gets none of the shared messages. */
-function adjust({ work, upgrade, ...swarm }: Swarm, { machineVersion }: Release): Swarm {
+function adjust({ work, ...swarm }: Swarm): Swarm {
   const light = { publishers: 1, publishesPerSecond: 1, queues: [['a.*']], exclusives: 0, requesters: 0, admins: 0 }
   return {
     ...swarm,
     work: { ...work, ...light, receiversPerQueue: 0, rejectChance: 0, hasTuner: false },
-    upgrade: upgrade && { ...upgrade, from: machineVersion },
     finalCheck: 'calm',
   }
 }

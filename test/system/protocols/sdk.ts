@@ -39,13 +39,12 @@ export const sdkWriter: Role = (context) => {
 export const sdkWorker: Role = ({ sdk, history, random }) => {
   const declare = once(() => sdk.queue(JOBS).declare())
   return async () => {
-    const mayReject = history.hasVersion6
-    if (mayReject) await declare()
+    await declare()
     const since = history.time
     const options = { max: 2, waitMs: 200, visibilityTimeoutMs: 1_000, autoExtend: false } as const
     for (const delivery of await sdk.queue(JOBS).receive(options)) {
       const job = history.receive(delivery.body, since)
-      if (mayReject && random.chance(0.3)) {
+      if (random.chance(0.3)) {
         await delivery.reject()
         history.counts.rejections++
       } else if (random.chance(0.5)) {
@@ -67,7 +66,6 @@ export const deadLetterWriter: Role = (context) => {
     await queue.declare({ deadLetter: { topic: FAILED_MAIL } })
   })
   return async () => {
-    if (!history.hasVersion6) return
     await declare()
     await write(context, MAIL, (body) => queue.send(body, random.chance(0.3) ? { ttlMs: 100 } : {}))
     if (random.chance(0.4)) return

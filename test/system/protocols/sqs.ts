@@ -111,7 +111,7 @@ export const sqsReceiver: Role = (context) => {
       history.counts.lateDeletes++
     }
     const QueueUrl = random.pick([JOBS, TASKS, TASKS, FIFO])
-    const [since, isFinal] = [history.time, history.hasVersion6 && QueueUrl === TASKS]
+    const [since, isFinal] = [history.time, QueueUrl === TASKS]
     const request = {
       QueueUrl,
       MaxNumberOfMessages: random.pick([1, 4]),

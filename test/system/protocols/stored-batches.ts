@@ -18,7 +18,6 @@ export const batchSharer: Role = (context) => {
   let topics = 0
   return async () => {
     const { sdk, history, random } = context
-    if (!history.hasVersion6) return
     const topic = `${context.name.replace('.', '-')}-${++topics}`
     await useTopics(context, [topic])
     history.streams.add(topic)
