@@ -1,11 +1,9 @@
-/** Job results on real nodes: lost nodes, compaction, backups, permissions, and consumers of other kinds. */
+/** Job results on real nodes: lost nodes, compaction, backups and permissions. */
 import { appendFileSync } from 'node:fs'
 import path from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { restoreNode } from '../../node/index.ts'
-import { releasedPackage } from '../releases/released.ts'
 import { metricOf, statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -81,19 +79,6 @@ it('Results outlast compaction, the install of a checkpoint, a restart of all no
   await restoreNode({ file, id: 'n1', cluster: { n1: other.url('n1') }, dataDir: other.dataDir('n1') })
   await (await other.startNode('n1')).ready()
   await expectResults(await other.client('n1', quiet))
-})
-
-it('A consumer of release 0.2.0 drains a queue with results, and leaves none', async () => {
-  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
-  const entry = pathToFileURL(path.join(releasedPackage('a87c527'), 'dist/client/index.js')).href
-  const { connect } = (await import(entry)) as { connect(options: object): Promise<Client> }
-  const former = closeAfterTest(await connect({ servers: mesh.urls }))
-  const jobs = (await mesh.client('n1')).queue('jobs')
-  await jobs.declare({ results })
-  const { id } = await jobs.send(1)
-  await former.queue('jobs').consume(() => 'unknown to the cluster')
-  await eventually(async () => (await jobs.stats()).settled === 1)
-  expect(await jobs.job(id)).toBeUndefined()
 })
 
 it('Only a user who may consume from a queue sees its results', async () => {

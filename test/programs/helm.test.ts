@@ -9,7 +9,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { parse, parseAllDocuments } from 'yaml'
 import { configOf } from '../deploy/config-of.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
-import { RELEASES } from '../releases/releases.ts'
+import { NEWEST_RELEASE } from '../releases/releases.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { Kubernetes } from '../support/kubernetes.ts'
@@ -263,7 +263,7 @@ describe('an API server', { timeout: MINUTES }, () => {
 
   it.each(['--reuse-values', '--reset-values'])("upgrades the last release's chart with %s", (flag) => {
     const namespace = flag.slice(2)
-    const old = path.join(root, 'test/releases', RELEASES.at(-1)!.release, 'chart.tar.gz')
+    const old = path.join(root, 'test/releases', NEWEST_RELEASE.release, 'chart.tar.gz')
     helm(['install', 'mq', old, '--namespace', namespace, '--create-namespace'], { tls: everything.tls })
     const { tls, labels, nodeOptions, serviceAccount } = everything
     helm(['upgrade', 'mq', CHART, '--namespace', namespace, flag], { tls })

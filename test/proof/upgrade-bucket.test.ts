@@ -1,17 +1,15 @@
 /**
- * A rolling upgrade of real processes from each release that has a bucket and links. Meanwhile streams offload their
- * segments, retention deletes objects, and links copy to and from a second cluster, which stays at the release.
+ * A rolling upgrade of real processes from the previous release, with a bucket and links. Meanwhile streams offload
+ * their segments, retention deletes objects, and links copy to and from a second cluster, which stays at the release.
  */
 
-import path from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, it } from 'vitest'
 import * as present from '../../client/index.ts'
 import { BUCKET, MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { releasedBin, releasedPackage } from '../releases/released.ts'
-import { newestOrAll, releasesFrom } from '../releases/releases.ts'
+import { importReleased, releasedBin } from '../releases/released.ts'
+import { NEWEST_RELEASE } from '../releases/releases.ts'
 import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -52,11 +50,11 @@ async function startLinks(sdk: typeof present, servers: string[], remoteServers:
   })
 }
 
-it.each(newestOrAll(releasesFrom('0.4.0')))(
-  'keeps offloading and copying while nodes go from $version to this build and back, and then claims the folder',
-  async ({ release, machineVersion }) => {
-    const released = releasedBin(release)
-    const old = await import(pathToFileURL(path.join(releasedPackage(release), 'dist/client/index.js')).href)
+it(
+  'keeps offloading and copying while nodes go from the previous release to this build, and back',
+  async () => {
+    const released = releasedBin()
+    const old = await importReleased('client/index.js')
     const store = closeAfterTest(await MemoryObjectStore.start())
     const running = await startCluster({ bucket: store.nodeOption(testFolder()) }, 3, released)
     const other = await startCluster({}, 1, released)
@@ -130,11 +128,10 @@ it.each(newestOrAll(releasesFrom('0.4.0')))(
     await restart(n1, released)
     await restart(n1)
     await restart(n3)
-    expect((await statusOf(n3.url)).machine.version).toBe(machineVersion)
-    expect(claims().length > 0).toBe(machineVersion >= 7)
+    expect((await statusOf(n3.url)).machine.version).toBe(NEWEST_RELEASE.machineVersion)
 
     await running.upgrade()
-    await eventually(() => claims().length > 0, { what: 'the folder gains a claim' })
+    expect(claims()).not.toEqual([])
     expect(claims()).toEqual(claims().map(() => expect.stringMatching(`^prod/${folder}/claim\\.`)))
     const { objects } = await bucket()
     await send()

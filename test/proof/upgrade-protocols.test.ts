@@ -1,12 +1,11 @@
 /**
- * A rolling upgrade from each release since 0.3.0 under traffic of all five protocols. A restart closes the connections
+ * A rolling upgrade from the previous release under traffic of all five protocols. A restart closes the connections
  * of the adapters, so their calls may fail. But each protocol must work at each node after each step, and lose nothing.
  */
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { ADAPTERS, type AdapterPorts, adapterOptions } from '../releases/protocol-clients.ts'
 import { releasedBin } from '../releases/released.ts'
-import { newestOrAll, releasesFrom } from '../releases/releases.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/place.ts'
@@ -56,10 +55,10 @@ function startTraffic(name: string, cluster: ProcessCluster, client: Client, nod
   })
 }
 
-it.each(newestOrAll(releasesFrom('0.3.0')))(
-  'serves all protocols and loses nothing while nodes go from $version to this build, and back',
-  async ({ release }) => {
-    const released = releasedBin(release)
+it(
+  'serves all protocols and loses nothing while nodes go from the previous release to this build, and back',
+  async () => {
+    const released = releasedBin()
     const free = await freePorts(3 * ADAPTERS.length)
     const ports = Array.from({ length: 3 }, () => Object.fromEntries(ADAPTERS.map((name) => [name, free.pop()])))
     const running = await startCluster(ports.map(adapterOptions), 3, released)

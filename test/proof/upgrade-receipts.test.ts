@@ -11,11 +11,11 @@ import { packMeshmq } from './packed.ts'
 beforeAll(packMeshmq, 200_000)
 
 it(
-  'a receipt handle works at every node, during and after an upgrade from 0.6.0',
+  'a receipt handle works at every node, during and after an upgrade from the previous release',
   async () => {
     const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
     const options = addresses.map((listen) => ({ sqs: { listen } }))
-    const cluster = await startCluster(options, 2, releasedBin('60a3deff'))
+    const cluster = await startCluster(options, 2, releasedBin())
     await cluster.restart(cluster.node('n1'))
     const [sqs1, sqs2] = addresses.map((address) => sqsAt(`http://${address}`))
     const first = await newQueue(sqs1!, { VisibilityTimeout: '3600' })
@@ -43,9 +43,8 @@ it(
     await cluster.restart(cluster.node('n2'))
     await cluster.upgrade()
     await eventually(async () => (await errorOf(second.counts())) === 'no error')
-    const short = await receiveAt(first)
-    expect([fromOld, kept, short].map(({ ReceiptHandle }) => ReceiptHandle!.slice(0, 2))).toEqual(['R0', 'R0', 'S0'])
-    for (const message of [fromOld, kept, short]) await expectDeleted(second, message)
+    const later = await receiveAt(first)
+    for (const message of [fromOld, kept, later]) await expectDeleted(second, message)
     expect(await second.counts()).toEqual([0, 0, 0])
   },
   HANG_MS,

@@ -1,16 +1,12 @@
 /**
- * A rolling upgrade of real processes under load, from each release to the present build, and back while the
+ * A rolling upgrade of real processes under load, from the previous release to the present build, and back while the
  * cluster still follows the release's rules. It ends at the newest machine version. Clients of both builds take part.
  */
 
 import { readFileSync } from 'node:fs'
-import path from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import type { MeshError } from '../../wire/errors.ts'
-import { releasedBin, releasedPackage } from '../releases/released.ts'
-import { NEWEST_RELEASE, newestOrAll, RELEASES } from '../releases/releases.ts'
+import { importReleased, releasedBin } from '../releases/released.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
@@ -21,11 +17,6 @@ import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
-/** The releases without streams. `rejection`: the error of the release for a directory of the present machine version. */
-const releases = [
-  { release: 'dd7a707', rejection: /membership: format 2 is unknown to this program/ },
-  { release: 'a87c527', rejection: /version \d+ of the machine is unknown|install a newer release/ },
-]
 const authority = new TestAuthority()
 
 beforeAll(packMeshmq, 200_000)
@@ -36,34 +27,6 @@ async function clientOf(sdk: { connect: typeof connect }, servers: string[]): Pr
   return closeAfterTest(
     await sdk.connect({ servers, ...tls, publishTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS / 4 }),
   )
-}
-
-/** Calls of streams and stores fail at this node, and say what is missing. */
-async function expectNoStreamsAt({ url }: NodeProcess): Promise<void> {
-  const client = closeAfterTest(await connect({ servers: [url], publishTimeoutMs: 400 }))
-  const [stream, store] = [client.stream('events'), client.store('settings')]
-  const calls = [
-    () => stream.declare({ retention: 'forever' }),
-    () => stream.append('jobs.made', 0),
-    () => stream.read({ from: 'first', follow: false }).next(),
-    () => stream.group('audit').declare(),
-    () => store.declare(),
-    () => store.set('theme', 'dark'),
-    () => store.get('theme'),
-  ]
-  for (const call of calls) {
-    // A call waits for the upgrade until its timeout. On a busy machine, its query of the version may time out first.
-    const error = await eventually(async () => {
-      const failure = await call().then(
-        () => ({ code: 'none' }),
-        (thrown: MeshError) => thrown,
-      )
-      return failure.code === 'Timeout' ? undefined : failure
-    })
-    const message = expect.stringMatching(/^the cluster has no .*(streams|stores|groups).* yet: .*release/)
-    expect(error, String(call)).toMatchObject({ code: 'Unsupported', outcome: 'not-applied', message })
-  }
-  await client.close()
 }
 
 /** Uses a stream with segments, a group and a store beside the queue `jobs`, through a restart of all nodes. */
@@ -103,17 +66,11 @@ async function expectStreamsWork(running: ProcessCluster, client: Client): Promi
   expect(await store.get('theme')).toMatchObject({ value: 'dark', revision })
 }
 
-it.each(
-  newestOrAll([
-    ...RELEASES.map(({ release }) => ({ release, hasTls: false })),
-    { release: 'a87c527', hasTls: true },
-    { release: NEWEST_RELEASE.release, hasTls: true },
-  ]),
-)(
-  'fails no call and loses nothing while nodes go from $release to this build, and back (TLS: $hasTls)',
-  async ({ release, hasTls }) => {
-    const released = releasedBin(release)
-    const sdk = await import(pathToFileURL(path.join(releasedPackage(release), 'dist/client/index.js')).href)
+it.each(hasAllRuns ? [false, true] : [true])(
+  'fails no call and loses nothing while nodes go from the previous release to this build, and back (TLS: %s)',
+  async (hasTls) => {
+    const released = releasedBin()
+    const sdk = await importReleased('client/index.js')
     // With a CA and no secret, nodes authenticate each other by their certificates alone.
     const tls = hasTls ? await authority.sign() : undefined
     if (tls !== undefined) trusted.push(readFileSync(tls.ca, 'utf8'))
@@ -165,10 +122,10 @@ it.each(
   HANG_MS,
 )
 
-it.each(hasAllRuns ? releases : [])(
-  'compares states with $release, has streams and stores only after the upgrade, and then refuses the release',
-  async ({ release, rejection }) => {
-    const released = releasedBin(release)
+it.runIf(hasAllRuns)(
+  'has the state of the previous release, finalizes only without it, and is then refused by it',
+  async () => {
+    const released = releasedBin()
     const running = await startCluster({}, 3, released)
     const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
     const client = await clientOf({ connect }, running.urls)
@@ -180,14 +137,13 @@ it.each(hasAllRuns ? releases : [])(
       for (const message of await client.queue('jobs').receive({ max: 50 })) await message.ack()
       await running.agreedState()
     }
-    // The present build must lead here: 0.1.0 does not have the route. The response names the node that prevents the
-    // upgrade.
+    // The present build must lead here, since the release knows no newer version. The response names the node that
+    // prevents the upgrade.
     for (let tries = 0; tries < 20 && (await running.leader()) === n3; tries++) await n3.stop().then(() => n3.start())
     await running.ready()
     const refused = await requestUpgrade((await running.leader()).url)
     expect(refused.status).toBe(409)
     expect(await refused.text()).toContain(n3.id)
-    await Promise.all([n1, n3].map(expectNoStreamsAt))
     await running.restart(n3)
     await running.upgrade()
     await expectStreamsWork(running, client)
@@ -197,7 +153,7 @@ it.each(hasAllRuns ? releases : [])(
     n3.bin = released
     n3.start()
     await n3.gone()
-    expect(n3.output).toMatch(rejection)
+    expect(n3.output).toMatch(/version \d+ of the machine is unknown|install a newer release/)
     expect((await get(n1.url, '/readyz')).ok).toBe(true)
     const { ready } = await client.queue('jobs').stats({ consistent: true })
     // The queue has got the appends too. Its oldest message was published before the upgrade.

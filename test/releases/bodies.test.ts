@@ -1,41 +1,25 @@
-/** A client of the first release gets bodies with a content type as bytes, from the SDK and from AMQP. */
+/** Release 0.1.0 encoded messages with msgpackr, and queues may still hold them. Its SDK wrote these bytes. */
+import { expect, it } from 'vitest'
+import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 
-import path from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import type { Client, Message } from '../../client/index.ts'
-import { RawClient } from '../../client/raw/raw-client.ts'
-import { writeProperties } from '../../node/adapters/amqp/codec/properties.ts'
-import { messageOf } from '../../node/adapters/amqp/mapping/message.ts'
-import { queueDestination } from '../../wire/model/destination.ts'
-import { root } from '../adapters/amqp/root-host.ts'
-import { LoopbackMesh } from '../integration/mesh.ts'
-import { closeAfterTest } from '../support/close-after-test.ts'
-import { releasedPackage } from './released.ts'
+const order = { id: 7, price: -1.5, tags: ['ü', null, true], big: 2 ** 40 }
+const properties = { headers: { tenant: 'acme' }, correlationId: 'c-1' }
 
-let mesh: LoopbackMesh
-
-beforeAll(async () => {
-  mesh = await LoopbackMesh.start({}, 1)
-})
-
-afterAll(() => mesh.close())
-
-it('Clients of release dd7a707 get the bytes of bodies that have a content type, and their headers', async () => {
-  const entry = pathToFileURL(path.join(releasedPackage('dd7a707'), 'dist/client/index.js')).href
-  const { connect } = (await import(entry)) as { connect(options: object): Promise<Client> }
-  const former = closeAfterTest(await connect({ servers: mesh.urls }))
-  const client = await mesh.client('n1')
-  await client.queue('q').declare()
-  const body = Buffer.from('{"id":1}')
-  const headers = { tenant: 'acme', at: new Date(1_000), list: [1, null] }
-  await client.queue('q').send(body, { contentType: 'application/json', headers })
-  const properties = writeProperties({ contentType: 'application/json', headers, deliveryMode: 2 })
-  await RawClient.of(client).send(queueDestination('q'), messageOf(root, { properties, body }))
-  const messages: Message[] = await former.queue('q').receive({ max: 2 })
-  expect(messages.map((message) => [message.body, message.headers])).toEqual([
-    [body, headers],
-    [body, headers],
-  ])
-  await Promise.all(messages.map((message) => message.ack()))
+it.each([
+  ['an object', 'AN4ABKJpZAelcHJpY2XLv/gAAAAAAACkdGFnc5Oiw7zAw6NiaWfLQnAAAAAAAAA=', order, undefined],
+  ['undefined', 'ANQAAA==', undefined, undefined],
+  ['an undefined field', 'AN4AAadtaXNzaW5n1AAA', { missing: undefined }, undefined],
+  ['bytes', 'AMQCAP8=', Buffer.from([0, 255]), undefined],
+  ['a date', 'ANf/dzWUAAAAAAE=', new Date(1_500), undefined],
+  ['a Map', 'AIGhYQE=', { a: 1 }, undefined],
+  ['a BigInt', 'ANMAAAAAAAAABQ==', 5, undefined],
+  ['properties', 'ASwAAADeAAKnaGVhZGVyc94AAaZ0ZW5hbnSkYWNtZa1jb3JyZWxhdGlvbklko2MtMaR0ZXh0', 'text', properties],
+  ['null as properties', 'AQEAAADAAQ==', 1, undefined],
+  ['false as properties', 'AQEAAADCAQ==', 1, undefined],
+  ['0 as properties', 'AQEAAAAAAQ==', 1, undefined],
+  ['an empty string as properties', 'AQEAAACgAQ==', 1, undefined],
+  ['a string as headers', 'AREAAADeAAGnaGVhZGVyc6VwbGFpbgE=', 1, { headers: 'plain' }],
+])('reads a message of release 0.1.0 with %s', (_, stored, body, properties) => {
+  const message = decodeMessage(Buffer.from(stored, 'base64'))
+  expect([decodeBody(message.body), message.properties]).toStrictEqual([body, properties])
 })

@@ -1,14 +1,26 @@
 /** SQS clients store message ids, and get them from nodes of different releases. */
-import path from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
 import { COPY_HASHES, messageUuid, publishUuid } from '../../wire/model/message-uuid.ts'
 import { fc } from '../support/property.ts'
-import { releasedPackage } from './released.ts'
+import { importReleased } from './released.ts'
 
-test('the UUIDs of messages are those of release 0.6.0', async () => {
-  const file = path.join(releasedPackage('60a3deff'), 'dist/wire/model/message-uuid.js')
-  const released = await import(pathToFileURL(file).href)
+test.each([
+  [['', 0, 0], '00000000-0000-4000-8000-000000000000', '40000000-0000-4000-8000-000000000000'],
+  [['k3x9', 4096, 1], '71e90000-0000-4008-8000-000000000001', '31e90000-0000-4008-8000-000000000001'],
+  [['k3x9', 4096, 1, 0], 'f1e90000-0000-4008-8000-000000000001', '31e90000-0000-4008-8000-000000000001'],
+  [
+    ['ü-prefix', 2 ** 40 + 5, 2 ** 33 - 1, 2 ** 20 - 1],
+    'c8830008-0000-4000-80bf-ffffffffffff',
+    '08830008-0000-4000-80a0-0001ffffffff',
+  ],
+  [['k3x9', 7, 2 ** 33, 9], '71e90000-0000-4000-80e0-000200000000', '31e90000-0000-4000-80e0-000200000000'],
+  [['k3x9', 2 ** 53 - 1, 2 ** 53 - 1], '71e9ffff-ffff-4fff-bfff-ffffffffffff', '31e9ffff-ffff-4fff-bfff-ffffffffffff'],
+])('the UUIDs of %j are those that release 0.6.0 gave', (args, message, publish) => {
+  expect([messageUuid(...args), publishUuid(...args)]).toEqual([message, publish])
+})
+
+test('the UUIDs of messages are those of the previous release', async () => {
+  const released = await importReleased('wire/model/message-uuid.js')
   const part = fc.oneof(fc.nat(), fc.maxSafeNat())
   const copy = fc.option(fc.nat(COPY_HASHES - 1), { nil: undefined })
   fc.assert(

@@ -1,5 +1,5 @@
 /**
- * The program of a release, to run beside the present build. test/releases/NAME/package.tgz has the modules of that
+ * The program of the previous release, to run beside the present build. Its package.tgz has the modules of that
  * commit's package, without declarations, source maps, bundles, the dashboard and the fault-injection suite.
  */
 import { execFileSync } from 'node:child_process'
@@ -14,8 +14,10 @@ import {
   writeFileSync,
 } from 'node:fs'
 import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import { buildSync } from 'esbuild'
+import { NEWEST_RELEASE } from './releases.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 /** The packages with native parts, and the fault-injection suite, which the archives lack. */
@@ -23,18 +25,24 @@ const NOT_BUNDLED = ['@node-rs/crc32', 'level', 'lz4-napi', 'msgpackr', '*/jepse
 
 /**
  * The program is unpacked into the checkout, so that it finds its dependencies in node_modules. Those that the product
- * no longer needs stay as devDependencies: `fast-xml-builder` and `fzstd` for release 0.3.0.
+ * no longer needs stay as devDependencies until the next release.
  */
-export function releasedPackage(release: string): string {
+export function releasedPackage(): string {
+  const { release } = NEWEST_RELEASE
   const target = path.join(root, 'data/releases', release)
   const archive = path.join(import.meta.dirname, release, 'package.tgz')
   makeOnce(target, (folder) => execFileSync('tar', ['-xzf', archive, '--strip-components=1', '-C', folder]))
   return target
 }
 
-/** The command line of a release. It is bundled on first use, since loading its modules would double the cost of a start. */
-export function releasedBin(release: string): string {
-  const dist = path.join(releasedPackage(release), 'dist')
+/** Imports a module of the release by its path below `dist`. */
+export function importReleased(module: string) {
+  return import(pathToFileURL(path.join(releasedPackage(), 'dist', module)).href)
+}
+
+/** The command line of the release. It is bundled on first use, since loading its modules would double the cost of a start. */
+export function releasedBin(): string {
+  const dist = path.join(releasedPackage(), 'dist')
   const target = path.join(dist, 'bin')
   makeOnce(target, (outdir) =>
     buildSync({

@@ -4,11 +4,10 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { crc32 } from 'node:zlib'
 import { releasedPackage } from '../releases/released.ts'
-import { NEWEST_RELEASE } from '../releases/releases.ts'
 
 /** Imports a module with this source text, whose paths are relative to the release's package. */
 export async function importRelease<Exports>(contents: string): Promise<Exports> {
-  const directory = releasedPackage(NEWEST_RELEASE.release)
+  const directory = releasedPackage()
   const file = path.join(directory, `simulated-${crc32(contents)}.js`)
   if (!existsSync(file)) await bundle(directory, contents, file)
   return (await import(pathToFileURL(file).href)) as Exports
