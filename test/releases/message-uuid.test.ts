@@ -4,7 +4,7 @@ import { COPY_HASHES, messageUuid, publishUuid } from '../../wire/model/message-
 import { fc } from '../support/property.ts'
 import { importReleased } from './released.ts'
 
-test.each([
+test.each<[[string, number, number, number?], string, string]>([
   [['', 0, 0], '00000000-0000-4000-8000-000000000000', '40000000-0000-4000-8000-000000000000'],
   [['k3x9', 4096, 1], '71e90000-0000-4008-8000-000000000001', '31e90000-0000-4008-8000-000000000001'],
   [['k3x9', 4096, 1, 0], 'f1e90000-0000-4008-8000-000000000001', '31e90000-0000-4008-8000-000000000001'],
@@ -15,8 +15,9 @@ test.each([
   ],
   [['k3x9', 7, 2 ** 33, 9], '71e90000-0000-4000-80e0-000200000000', '31e90000-0000-4000-80e0-000200000000'],
   [['k3x9', 2 ** 53 - 1, 2 ** 53 - 1], '71e9ffff-ffff-4fff-bfff-ffffffffffff', '31e9ffff-ffff-4fff-bfff-ffffffffffff'],
-])('the UUIDs of %j are those that release 0.6.0 gave', (args, message, publish) => {
-  expect([messageUuid(...args), publishUuid(...args)]).toEqual([message, publish])
+])('the UUIDs of %j are those that release 0.6.0 gave', ([prefix, session, sequence, copy], message, publish) => {
+  expect(messageUuid(prefix, session, sequence, copy)).toBe(message)
+  expect(publishUuid(prefix, session, sequence)).toBe(publish)
 })
 
 test('the UUIDs of messages are those of the previous release', async () => {

@@ -81,3 +81,7 @@ export function installationsOf(present: Program, released: Program): Installati
     released: { program: released },
   }
 }
+
+export async function installations(): Promise<Installations> {
+  return installationsOf(presentProgram, await releasedProgram())
+}

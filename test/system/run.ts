@@ -24,7 +24,7 @@ import { Network, normalConditions } from './network.ts'
 import { EPOCH_MS, SimulatedNode, type World } from './node.ts'
 import { Oracle } from './oracle.ts'
 import { Pending } from './pending.ts'
-import { type Installations, installationsOf, presentProgram, releasedProgram } from './programs.ts'
+import { type Installations, installations } from './programs.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 import { type ActorClass, Workload } from './workload.ts'
 
@@ -94,8 +94,7 @@ export async function runSeed(
   guest?: ActorClass,
   extension?: Extension,
 ): Promise<RunResult<RunCounts>> {
-  const installations = extension?.installations ?? installationsOf(presentProgram, await releasedProgram())
-  const run = new Run(seed, options, installations, guest, extension)
+  const run = new Run(seed, options, extension?.installations ?? (await installations()), guest, extension)
   return run.execute(extension)
 }
 
