@@ -4,7 +4,12 @@
  * different releases agree. Every change of these rules gets a new number.
  */
 
-/** The version of a cluster that was never upgraded, and of releases that do not report a version. */
+/**
+ * The oldest version under which a cluster serves: that of the previous release. Only the state machine and the readers
+ * of stored formats know older ones.
+ */
+export const MACHINE_VERSION_MIN = 9
+/** The version of a log that names none. */
 export const FIRST_MACHINE_VERSION = 3
 /** The newest version that this release supports. */
 export const MACHINE_VERSION = 10

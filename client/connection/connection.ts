@@ -4,6 +4,7 @@
  * the connected node stops. dialer.ts opens the sockets, and handover.ts carries out the handover. The connection
  * handles hello, welcome, goodbye, parted, fault and heartbeat frames, and passes all others to the session.
  */
+
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import {
@@ -16,6 +17,8 @@ import {
   type Welcome,
 } from '../../wire/frames/session.ts'
 import { TIMER_MS_MAX } from '../../wire/limits.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { meshErrorOf } from '../base/errors.ts'
@@ -299,6 +302,11 @@ export class Connection {
       throw new MeshError('Protocol', `the welcome names protocol version ${welcome.version}`)
     if (!(welcome.heartbeatMs >= HEARTBEAT_MS_MIN))
       throw new MeshError('Protocol', 'the welcome names no valid heartbeat interval')
+    if (!(welcome.machineVersion >= MACHINE_VERSION_MIN)) {
+      const remedy = `upgrade the cluster and finalize that, or use the SDK or CLI of the cluster's release`
+      const message = `this client of ${RELEASE} needs a cluster of ${PREVIOUS_RELEASE} or later: ${remedy}`
+      return this.#fault({ code: 'UnsupportedVersion', message })
+    }
     this.#cancelTimer()
     this.#callbacks.attached(welcome)
     this.#state = 'attached'

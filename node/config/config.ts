@@ -9,7 +9,7 @@
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
-import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { adaptIfPino } from '../../wire/pino-adapter.ts'
 import { type Logger, type LogLevel, logLevels, silentLogger } from '../logging/logger.ts'
 import { standardLogger } from '../logging/standard-logger.ts'
@@ -203,7 +203,8 @@ export interface BaseNodeOptions {
   readonly queueSeriesMax?: number | undefined
   /**
    * The highest state machine version that this node accepts. A lower value holds back the upgrade of the whole
-   * cluster, which keeps a rollback to the previous release possible. Default: the highest version of this release.
+   * cluster, which keeps a rollback to the previous release possible. It cannot be below that release's version.
+   * Default: the highest version of this release.
    */
   readonly machineVersionMax?: number | undefined
   /**
@@ -383,7 +384,13 @@ const schema = z.strictObject({
   diskReserveBytes: bytes(0).optional(),
   heapBudgetBytes: bytes(0).default(0),
   queueSeriesMax: z.int().min(0).max(100_000).default(1_000),
-  machineVersionMax: z.int().min(FIRST_MACHINE_VERSION).default(MACHINE_VERSION),
+  machineVersionMax: z
+    .int()
+    .min(
+      MACHINE_VERSION_MIN,
+      `must be at least ${MACHINE_VERSION_MIN}, the machine version of the previous release; to keep an older one, stay on that release`,
+    )
+    .default(MACHINE_VERSION),
 })
 
 /** Throws MeshError `Validation`, which names the invalid fields. */

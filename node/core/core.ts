@@ -378,7 +378,6 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       membership: () => this.replica.membership,
       driver: this.replica.driver,
       identities: (id) => mesh.identities(id),
-      resources: () => this.members.resources(),
     })
   }
 

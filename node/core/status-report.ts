@@ -126,6 +126,8 @@ export class StatusReporter implements AdminSource, StatusReport {
       return 'this node is no member of the cluster: it was removed, or not added yet'
     }
     if (replica.role.leader === undefined) return 'no leader is known'
+    if (replica.registered && replica.hasOlderRules)
+      return `the cluster has machine version ${replica.machine.version}: finalize its last upgrade with 'meshmq cluster upgrade'`
     return 'not caught up with the leader yet'
   }
 

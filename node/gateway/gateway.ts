@@ -464,8 +464,6 @@ export class Gateway implements ClientEffects {
       logger: config.logger,
       machineVersion: () => replica.machine.version,
       clientFrameBytesMax: hello.frameBytesMax ?? FIRST_CLIENT_FRAME_BYTES_MAX,
-      acceptsRemoved: hello.acceptsRemoved === true,
-      acceptsUnlessStarted: hello.acceptsUnlessStarted === true,
     })
   }
 

@@ -6,6 +6,7 @@ import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/frames/session.ts'
 import { isCount } from '../../wire/guards.ts'
 import { limits } from '../../wire/limits.ts'
+import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
 import type { Credentials } from '../auth/access.ts'
 
 /**
@@ -19,14 +20,12 @@ const hello = z.object({
   session: z.int().nonnegative().optional(),
   connection: z.int().nonnegative(),
   frameBytesMax: z.int().positive().optional(),
-  acceptsRemoved: z.boolean().optional(),
-  acceptsUnlessStarted: z.boolean().optional(),
 })
 
 /** The validated fields of a client's first frame (the hello), without the credentials. */
-export type CheckedHello = Omit<Hello, keyof Credentials>
+export type CheckedHello = Omit<Hello, keyof Credentials | 'release'>
 
-/** A client's first frame (the hello), of which only the protocol version is validated so far. */
+/** A client's first frame (the hello), of which only the versions are validated so far. */
 export interface UncheckedHello {
   readonly credentials: Credentials
   /** Throws MeshError Protocol if a field is invalid. */
@@ -47,6 +46,12 @@ export function readHello(frame: Uint8Array): UncheckedHello {
       `the client uses protocol version ${fields.version}, this node version ${PROTOCOL_VERSION}`,
     )
   }
+  if (!isServed(fields)) {
+    throw new MeshError(
+      'UnsupportedVersion',
+      `this node of ${RELEASE} serves no SDK or CLI older than ${PREVIOUS_RELEASE}: install meshmq ${PREVIOUS_RELEASE} or ${RELEASE} there`,
+    )
+  }
   const textOf = (field: keyof Credentials) => (typeof fields[field] === 'string' ? fields[field] : undefined)
   const credentials = {
     token: textOf('token'),
@@ -55,6 +60,14 @@ export function readHello(frame: Uint8Array): UncheckedHello {
     ticket: textOf('ticket'),
   }
   return { credentials, read: () => readRest(fields) }
+}
+
+/** Clients of 0.5.0 to 0.7.0 name no release, and send equal hellos. Older ones lack `acceptsUnlessStarted`. */
+function isServed({ release, acceptsUnlessStarted }: Record<string, unknown>): boolean {
+  if (typeof release !== 'string') return acceptsUnlessStarted === true
+  const [major, minor] = release.split('.', 2).map(Number)
+  const [majorMin, minorMin] = PREVIOUS_RELEASE.split('.').map(Number)
+  return major! > majorMin! || (major === majorMin && minor! >= minorMin!)
 }
 
 function readRest(fields: Record<string, unknown>): CheckedHello {

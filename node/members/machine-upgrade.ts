@@ -1,7 +1,10 @@
 /**
  * Upgrades the cluster to a newer machine version once every member runs a release that supports it. The leader waits
  * an hour after it last saw an older release, since most rollbacks happen in the first hour. An operator may upgrade at
- * once, or pin the version (`machineVersionMax`). The automatic upgrade also waits while it would raise the memory alarm.
+ * once, or pin the version (`machineVersionMax`).
+ *
+ * Data that is older than the previous release's is upgraded to that release's version at once, since nothing is served
+ * under older rules. That needs only a majority: a node that would not follow is refused (peers/handshake.ts).
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
@@ -14,9 +17,7 @@ import {
   type MembershipChange,
   type RaftStatus,
 } from '../../raft/index.ts'
-import { featureVersions } from '../../wire/features.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { NodeResources } from '../../wire/model/management/member.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
@@ -25,8 +26,6 @@ import type { VersionRegister } from '../replica/ports.ts'
 const POLL_MS = 1_000
 /** How long all members must have supported a newer machine version before the leader upgrades to it, milliseconds. */
 export const RAISE_AFTER_MS = 60 * 60_000
-/** The interval at which the leader checks the members' heaps again while they delay the upgrade, milliseconds. */
-const HEAP_RECHECK_MS = 60_000
 
 export interface MachineUpgradeStatus {
   readonly version: number
@@ -60,16 +59,12 @@ export interface MachineUpgradeOptions {
    * connections.
    */
   readonly identities: (id: string) => readonly PeerIdentity[]
-  /** Asks all members about their resources. */
-  readonly resources: () => Promise<readonly NodeResources[]>
 }
 
 export class MachineUpgrade implements VersionRegister {
   readonly #options: MachineUpgradeOptions
   /** Since when no member has blocked the upgrade, as observed by this leader. */
   #readySinceMs: number | undefined
-  /** The last check of the members' heaps. `full` lists the members that would raise the alarm, once all have answered. */
-  #heaps: { readonly atMs: number; full?: readonly string[] } | undefined
   #end: (() => void) | undefined
 
   constructor(options: MachineUpgradeOptions) {
@@ -82,6 +77,7 @@ export class MachineUpgrade implements VersionRegister {
 
   stop(): void {
     this.#end?.()
+    this.#end = undefined
   }
 
   status(): MachineUpgradeStatus {
@@ -95,15 +91,14 @@ export class MachineUpgrade implements VersionRegister {
     return { known, allowed, inForce: inForce() }
   }
 
-  /**
-   * Returns the machine version for a new cluster to record in its log: the newest that all these members allow.
-   * Returns undefined instead of the first machine version. A release that knows only the first version would stop on
-   * finding a version number in the log. Returns `unknown` while a member is unreachable.
-   */
-  foundingVersion(ids: Iterable<string>): number | undefined | 'unknown' {
-    const version = this.#allowedByAll(ids)
-    if (version === undefined) return 'unknown'
-    return version > FIRST_MACHINE_VERSION ? version : undefined
+  /** The newest machine version that all these members allow, or `unknown` while one of them is unreachable. */
+  foundingVersion(ids: Iterable<string>): number | 'unknown' {
+    return this.#allowedByAll(ids) ?? 'unknown'
+  }
+
+  /** Raft rejects the change unless this node leads, and while another change is pending. So the caller repeats it. */
+  raiseToMinimum(): void {
+    if (this.#end !== undefined && this.#options.inForce() < MACHINE_VERSION_MIN) this.#raise(MACHINE_VERSION_MIN)
   }
 
   /** The newest version that all of these members allow; undefined while one of them is unreachable. */
@@ -118,7 +113,7 @@ export class MachineUpgrade implements VersionRegister {
   }
 
   #poll(): void {
-    const { clock, driver, inForce, logger, raiseAfterMs = RAISE_AFTER_MS } = this.#options
+    const { clock, driver, inForce, raiseAfterMs = RAISE_AFTER_MS } = this.#options
     const { role, established } = driver.status()
     const target = this.#allowedByAll(this.#members())
     if (role !== 'leader' || !established || target === undefined || target <= inForce()) {
@@ -126,30 +121,13 @@ export class MachineUpgrade implements VersionRegister {
       return
     }
     this.#readySinceMs ??= clock.now()
-    if (clock.now() - this.#readySinceMs < raiseAfterMs) return
-    if (inForce() < featureVersions.memoryAlarm && target >= featureVersions.memoryAlarm && !this.#haveHeapsRoom())
-      return
-    const done = driver.changeMembership({ type: 'raise', machineVersion: target })
-    if (typeof done !== 'string') logger.info('upgrading the machine version', { machineVersion: target })
+    if (clock.now() - this.#readySinceMs >= raiseAfterMs) this.#raise(target)
   }
 
-  /** Whether a recent check has found that no member would raise the memory alarm. Begins a check if one is due. */
-  #haveHeapsRoom(): boolean {
-    const { clock, logger, resources } = this.#options
-    const last = this.#heaps
-    if (last !== undefined && clock.now() - last.atMs < HEAP_RECHECK_MS) return last.full?.length === 0
-    const check: { atMs: number; full?: string[] } = { atMs: clock.now() }
-    this.#heaps = check
-    void resources().then((members) => {
-      check.full = members.filter((each) => each.nearMemoryAlarm).map(({ node }) => node)
-      if (check.full.length === 0 || check.full.join() === last?.full?.join()) return
-      logger.warn(
-        'the upgrade of the machine version waits, because it would raise the memory alarm, which refuses publishes: ' +
-          'consume or purge messages, or give these nodes a larger heap',
-        { nodes: check.full.join(' ') },
-      )
-    })
-    return false
+  #raise(machineVersion: number): void {
+    const { driver, logger } = this.#options
+    const done = driver.changeMembership({ type: 'raise', machineVersion })
+    if (typeof done !== 'string') logger.info('upgrading the machine version', { machineVersion })
   }
 
   #waitsFor(): string[] {
@@ -173,8 +151,6 @@ export class MachineUpgrade implements VersionRegister {
     const { allowed, identities, own } = this.#options
     if (id === own) return allowed
     const connected = identities(id)
-    return connected.length === 0
-      ? undefined
-      : Math.min(...connected.map(({ machine }) => machine?.allowed ?? FIRST_MACHINE_VERSION))
+    return connected.length === 0 ? undefined : Math.min(...connected.map(({ machine }) => machine.allowed))
   }
 }

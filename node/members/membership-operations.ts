@@ -11,7 +11,6 @@
  */
 import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
 import { successorOf } from './member-replacer.ts'
@@ -140,7 +139,7 @@ export class MembershipOperations {
     const { version } = this.#options.upgrade.status()
     // The node's release must support the active machine version. A handshake checks that too, but the connection may
     // have been opened before the cluster was upgraded.
-    if ((directory.machine?.known ?? FIRST_MACHINE_VERSION) < version) {
+    if (directory.machine.known < version) {
       throw new MeshError('Precondition', `'${id}' needs a newer release, which knows machine version ${version}`)
     }
     const membership = applied()

@@ -8,7 +8,8 @@
  *     acceptor → dialer   { node, incarnation, bootId, clusterId | nil, joined, proof }
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 import { PEER_VERSION } from './envelope.ts'
 
@@ -33,11 +34,8 @@ export interface PeerIdentity {
    * True if the node's data directory has ever been in the cluster's membership, even if it has been replaced since.
    */
   readonly joined: boolean
-  /**
-   * The node's versions of the state machine. Absent if its release supports only the first version. The handshake's
-   * HMAC does not cover this field.
-   */
-  readonly machine?: MachineVersions | undefined
+  /** The node's versions of the state machine. The handshake's HMAC does not cover this field. */
+  readonly machine: MachineVersions
   /**
    * The node's address and the path of its data directory, for the log lines of other nodes. The handshake's HMAC does
    * not cover this field.
@@ -68,12 +66,12 @@ const PLACE_LENGTH_MAX = 300
 /** The cluster id, `joined` and the machine versions are getters, since they may change while the node runs. */
 export function selfOf(
   directory: Pick<PeerIdentity, 'incarnation' | 'bootId' | 'clusterId' | 'joined'> & { readonly nodeId: string },
-  place?: string,
-  machine?: () => PeerIdentity['machine'],
+  place: string | undefined,
+  machine: () => MachineVersions,
 ): PeerIdentity {
   return {
     get machine() {
-      return machine?.()
+      return machine()
     },
     ...(place !== undefined && { place: place.slice(0, PLACE_LENGTH_MAX) }),
     node: directory.nodeId,
@@ -101,6 +99,7 @@ export class Acceptance {
     this.#options = options
   }
 
+  /** A dialer of release 0.7.0 trims its secret only if the challenge has `trims`. */
   challenge(): Uint8Array {
     return encode({ version: PEER_VERSION, nonce: this.#nonce, trims: true })
   }
@@ -121,14 +120,11 @@ export class Acceptance {
       throw new Error(`${who} was looking for node '${String(received.to)}', this is '${self.node}'`)
     const peer = identity(received)
     const nonces = [this.#nonce, String(received.nonce)]
-    const known = new Set([trimmed(secret), secret])
-    const common = [...known].find((each) =>
-      isProof(received.proof, proof(each, 'dialer', cluster, nonces, peer, self.node)),
-    )
-    if (common === undefined) throw new Error(`${who} does not know the cluster secret`)
+    if (!isProof(received.proof, proof(secret, 'dialer', cluster, nonces, peer, self.node)))
+      throw new Error(`${who} does not know the cluster secret`)
     checkCluster(self, peer)
     checkMachine(self, peer)
-    const own = proof(common, 'acceptor', cluster, nonces, self, peer.node)
+    const own = proof(secret, 'acceptor', cluster, nonces, self, peer.node)
     return { peer, reply: encode({ ...toWire(this.#options, self, peer.node), proof: own }) }
   }
 }
@@ -139,34 +135,31 @@ export class Dialing {
   readonly #to: string
   readonly #nonce = randomBytes(16).toString('hex')
   #nonces: readonly string[] = []
-  #secret: string
 
   constructor(options: HandshakeOptions, to: string) {
     this.#options = options
     this.#to = to
-    this.#secret = options.secret
   }
 
   answer(challenge: Uint8Array): Uint8Array {
     const { cluster, secret } = this.#options
     const self = { ...this.#options.self }
     const challenged = fields(challenge)
-    this.#secret = challenged.trims === true ? trimmed(secret) : secret
     if (challenged.version !== PEER_VERSION)
       throw new Error(`peer version ${String(challenged.version)} is not ${PEER_VERSION}`)
     this.#nonces = [String(challenged.nonce), this.#nonce]
-    const own = proof(this.#secret, 'dialer', cluster, this.#nonces, self, this.#to)
+    const own = proof(secret, 'dialer', cluster, this.#nonces, self, this.#to)
     const sent = toWire(this.#options, self, this.#to)
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })
   }
 
   /** Verifies the reply of the dialed node. Throws an Error that says what is wrong. */
   complete(reply: Uint8Array): PeerIdentity {
-    const { cluster, self } = this.#options
+    const { cluster, secret, self } = this.#options
     const received = fields(reply)
     const peer = identity(received)
     if (peer.node !== this.#to) throw new Error(`dialed '${this.#to}' but '${peer.node}' answered`)
-    if (!isProof(received.proof, proof(this.#secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
+    if (!isProof(received.proof, proof(secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
       throw new Error(`${nameOf(peer.node)} does not know the cluster secret`)
     }
     checkCluster(self, peer)
@@ -185,13 +178,10 @@ function proof(
 ): string {
   const { node, incarnation, bootId, clusterId = null, joined } = sender
   const signed = [side, cluster, ...nonces, node, incarnation, bootId, clusterId, joined, receiver]
-  return createHmac('sha256', secret).update(JSON.stringify(signed)).digest('hex')
+  return createHmac('sha256', trimmed(secret)).update(JSON.stringify(signed)).digest('hex')
 }
 
-/**
- * An unknown cluster id becomes null, since MessagePack has no undefined. Earlier releases ignore the fields that the
- * HMAC does not cover.
- */
+/** An unknown cluster id becomes null, since MessagePack has no undefined. */
 function toWire({ knownBootOf }: HandshakeOptions, self: PeerIdentity, receiver: string): object {
   const knownBoot = knownBootOf?.(receiver)
   return { ...self, clusterId: self.clusterId ?? null, ...(knownBoot !== undefined && { knownBoot }) }
@@ -204,17 +194,34 @@ function checkCluster(own: PeerIdentity, peer: PeerIdentity): void {
 }
 
 /**
- * Throws if either node's release does not support the machine version that is active on the other. Such a node could
- * not apply the log, so it is rejected before replication starts.
+ * Throws if the peer is older than the previous release or held back to such a version, since a leader would raise the
+ * version over its head. The version in force says nothing about that: a node with an empty directory has the first one.
+ *
+ * Also throws if either node's release does not support the machine version that is active on the other. Such a node
+ * could not apply the log, so it is rejected before replication starts.
  */
 function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
-  for (const [one, other] of [
+  const { known, allowed } = peer.machine
+  if (known < MACHINE_VERSION_MIN) {
+    throw new Error(
+      `node '${peer.node}' is older than ${PREVIOUS_RELEASE}, and cannot run beside node '${own.node}' of ${RELEASE}: ` +
+        `stop all nodes, make a cold copy, and start all with ${RELEASE} (docs/operations/upgrade.md#upgrade-with-a-stop)`,
+    )
+  }
+  if (allowed < MACHINE_VERSION_MIN) {
+    throw new Error(
+      `node '${peer.node}' is held back at machine version ${allowed}, and node '${own.node}' of ${RELEASE} needs ` +
+        `${MACHINE_VERSION_MIN}: remove the option machineVersionMax, and finalize the upgrade to ${PREVIOUS_RELEASE}`,
+    )
+  }
+  for (const [{ machine }, other] of [
     [own, peer],
     [peer, own],
   ] as const) {
-    const inForce = one.machine?.inForce
-    if (inForce === undefined || inForce <= (other.machine?.known ?? FIRST_MACHINE_VERSION)) continue
-    throw new Error(`node '${other.node}' needs a newer release: its cluster has machine version ${inForce} in force`)
+    if (machine.inForce <= other.machine.known) continue
+    throw new Error(
+      `node '${other.node}' needs a newer release: its cluster has machine version ${machine.inForce} in force`,
+    )
   }
 }
 
@@ -224,11 +231,7 @@ function isProof(received: unknown, expected: string): boolean {
   return given.length === wanted.length && timingSafeEqual(given, wanted)
 }
 
-/**
- * Removes the white space that a file or an environment variable may leave around the cluster secret. Earlier releases
- * treat that white space as part of the secret. So a node that accepts a connection announces that it trims (`trims`),
- * and also accepts the untrimmed secret.
- */
+/** Removes the white space that a file or an environment variable may leave around the cluster secret. */
 function trimmed(secret: string): string {
   return secret.trim() || secret
 }
@@ -261,9 +264,11 @@ function identity(received: Record<string, unknown>): PeerIdentity {
   }
 }
 
-function readMachine(received: unknown): PeerIdentity['machine'] {
+/** A node that reports no versions supports none that this release serves. */
+function readMachine(received: unknown): MachineVersions {
   const { known, allowed, inForce } = (received ?? {}) as MachineVersions
-  return [known, allowed, inForce].every(Number.isSafeInteger) ? { known, allowed, inForce } : undefined
+  const isValid = [known, allowed, inForce].every(Number.isSafeInteger)
+  return isValid ? { known, allowed, inForce } : { known: 0, allowed: 0, inForce: 0 }
 }
 
 function fields(frame: Uint8Array): Record<string, unknown> {

@@ -116,8 +116,10 @@ export interface DoubtKeeper {
 /** `MachineUpgrade`: knows which machine versions the nodes support. */
 export interface VersionRegister {
   /**
-   * Returns the machine version that a new cluster of these nodes records in its log, or undefined for the first
-   * machine version. Returns `unknown` while one of the nodes is unreachable.
+   * Returns the machine version that a new cluster of these nodes records in its log, or `unknown` while one of the
+   * nodes is unreachable.
    */
-  foundingVersion(ids: Iterable<NodeId>): number | undefined | 'unknown'
+  foundingVersion(ids: Iterable<NodeId>): number | 'unknown'
+  /** If this node leads a cluster with older data, raises its machine version to that of the previous release. */
+  raiseToMinimum(): void
 }

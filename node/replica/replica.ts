@@ -23,6 +23,7 @@ import {
   type StateMachine,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import { nextTurn, runInSlices } from '../base/time-slice.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -113,6 +114,8 @@ export class Replica implements StateMachine {
   readonly #expiries: ExpiryLog
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
+  /** Whether this node leads, and has begun to propose commands. */
+  #isProposing = false
   #registered = false
   /** Whether a higher boot id is being stored, because the cluster has rejected the current one. */
   #isRaisingBootId = false
@@ -186,10 +189,8 @@ export class Replica implements StateMachine {
       this.router.resendStalled()
       this.#clusterClock.refresh()
       this.proposer.checkClock()
-      this.#schedules.check()
-      this.#node.backfiller.check()
-      this.#node.cleaner.check()
-      this.#node.bucket.check()
+      if (this.hasOlderRules) this.#node.machineUpgrade.raiseToMinimum()
+      else for (const task of [...this.#leaderTasks, this.#node.bucket]) task.check()
       this.driver.shrinkCache()
       if (this.#heapShortage !== undefined && this.#role.role === 'leader') this.driver.transferLeadership()
     })
@@ -240,7 +241,19 @@ export class Replica implements StateMachine {
 
   /** Whether this node can serve clients: it is registered, knows a leader and is a member. */
   get ready(): boolean {
-    return this.#registered && this.#role.leader !== undefined && this.#member !== 'none'
+    return this.#registered && this.#role.leader !== undefined && this.#member !== 'none' && !this.hasOlderRules
+  }
+
+  /**
+   * Whether the machine version is older than the previous release's. The log is then only replayed: this node serves no
+   * client, runs no background task, and as the leader proposes no command before it has raised the version.
+   */
+  get hasOlderRules(): boolean {
+    return this.machine.version < MACHINE_VERSION_MIN
+  }
+
+  get #leaderTasks(): readonly ReplicaNode['cleaner'][] {
+    return [this.#schedules, this.#node.backfiller, this.#node.cleaner]
   }
 
   /**
@@ -382,6 +395,7 @@ export class Replica implements StateMachine {
       this.#watchTimers()
     } else if (entry.type === EntryType.membership) {
       this.#applyMembership(entry)
+      this.#followLeadership()
       this.#notifyAll()
       // Check the timers again, since an upgrade of the machine version may have scheduled work.
       this.#watchTimers()
@@ -428,18 +442,25 @@ export class Replica implements StateMachine {
     if (change.role === 'leader') this.proposer.lead()
     else this.proposer.end()
     if (change.leader !== previous.leader || change.term !== previous.term) this.router.lead(change.leader)
-    if (change.established && !previous.established) {
+    this.#followLeadership()
+    this.#node.checkpointing.leaderChanged(change.leader)
+    this.#node.readiness.onRole(change)
+  }
+
+  /** Starts or stops the leader's work, after the role or the machine version has changed. */
+  #followLeadership(): void {
+    const isEstablished = this.#role.role === 'leader' && this.#role.established
+    // Raft's driver is calling this method, so it cannot take a change now.
+    if (isEstablished && this.hasOlderRules) this.#options.clock.defer(() => this.#node.machineUpgrade.raiseToMinimum())
+    const wasProposing = this.#isProposing
+    this.#isProposing = isEstablished && !this.hasOlderRules
+    if (!this.#isProposing) for (const task of [this.#failureDetector, ...this.#leaderTasks]) task.stop()
+    else if (!wasProposing) {
       this.#clusterClock.refresh()
       this.proposer.begin(this.machine)
       this.#watchTimers()
-      this.#failureDetector.start()
-    } else if (!change.established) this.#failureDetector.stop()
-    for (const task of [this.#schedules, this.#node.backfiller, this.#node.cleaner]) {
-      if (change.role !== 'leader' || !change.established) task.stop()
-      else if (!previous.established) task.start()
+      for (const task of [this.#failureDetector, ...this.#leaderTasks]) task.start()
     }
-    this.#node.checkpointing.leaderChanged(change.leader)
-    this.#node.readiness.onRole(change)
   }
 
   onInstall(offer: InstallOffer): void {

@@ -77,7 +77,7 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
   const mesh = new Mesh({
     cluster: config.clusterName,
     secret: config.secret,
-    self: selfOf(storage.identity),
+    self: selfOf(storage.identity, undefined, () => core.machineUpgrade.versions),
     group: GROUP,
     clock,
     random: clock.random,
@@ -88,7 +88,7 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     handshakeTimeoutMs: config.handshakeTimeoutMs,
     pingIntervalMs: HOUR_MS,
   })
-  return new NodeCore({
+  const core: NodeCore = new NodeCore({
     config,
     storage,
     recovered: await readCheckpoint(storage.checkpoints),
@@ -101,4 +101,5 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     // A fatal error of the node becomes an unhandled rejection, which the test runner reports.
     onFailed: (failure) => void Promise.reject(failure),
   })
+  return core
 }

@@ -59,7 +59,7 @@ export function prepareForUsers(root: string, release: NewRelease): void {
   edits.write()
 }
 
-/** Lists the release, and goes on with the next minor version and the next machine version. */
+/** Lists the release, makes it the previous one, and goes on with the next minor version and machine version. */
 export function addRelease(root: string, release: NewRelease): void {
   const { commit, version, machineVersion } = release
   const [major, minor] = version.split('.').map(Number)
@@ -69,6 +69,9 @@ export function addRelease(root: string, release: NewRelease): void {
   const row = `  { release: '${commit}', version: '${version}', machineVersion: ${machineVersion} },\n`
   edits.replace('test/releases/releases.ts', /^\] as const$/m, (end) => row + end)
   edits.replace('wire/machine-version.ts', /(const MACHINE_VERSION = )\d+/, (_, start) => start + nextMachine)
+  edits.replace('wire/machine-version.ts', /(const MACHINE_VERSION_MIN = )\d+/, (_, start) => start + machineVersion)
+  edits.replace('wire/release.ts', /(const RELEASE = ')[^']+/, (_, start) => start + next)
+  edits.replace('wire/release.ts', /(const PREVIOUS_RELEASE = ')[^']+/, (_, start) => start + version)
   edits.replace('docs/internals/STORAGE.md', /(machine version \(3 to )\d+/, (_, start) => start + nextMachine)
   edits.replace('CHANGELOG.md', UNRELEASED, (_, lines) => laterChanges(lines, release) + sectionOf(release))
 

@@ -6,6 +6,7 @@ import { Claims, type ClaimsOptions } from '../../node/bucket/claims/claims.ts'
 import { NOTICE_MS_MIN } from '../../node/bucket/claims/notices.ts'
 import { UPLOAD_MS_MAX } from '../../node/bucket/upload.ts'
 import { Cluster } from '../streams/support/cluster.ts'
+import { oldCluster } from '../streams/support/old-directories.ts'
 import { bucketCluster, DELETE_AFTER_MS, SimulatedBucket, warningsOf } from './simulated.ts'
 
 const PLENTY = 2 ** 30
@@ -374,20 +375,16 @@ describe('bucket set', () => {
 })
 
 describe('the folder of machine version 6', () => {
-  async function upgrade(storeOf: (given: SimulatedBucket) => SimulatedBucket) {
-    const { cluster, store, evicted, liveKeys } = await bucketCluster({ heldBackAt: 6 })
-    await cluster.append(18)
-    await evicted()
+  async function upgrade(storeOf: (given: SimulatedBucket) => SimulatedBucket, name = 'offloaded-3') {
+    const { cluster, objects } = await oldCluster(name)
+    const store = new SimulatedBucket()
+    for (const [key, bytes] of objects) store.objects.set(key, bytes)
     expect(claimsIn(store)).toEqual([])
     const used = storeOf(store)
-    for (const node of cluster.nodes) node.release = 'present'
-    await useStore(cluster, () => store)
-    // Version 6 would replace the missing objects, so the store changes together with the version.
-    store.fault = () => 'down'
-    await cluster.operate({ what: 'upgrade', timeoutMs: 10_000 })
-    await useStore(cluster, () => used)
-    store.fault = () => false
-    return { cluster, used, liveKeys }
+    for (const node of cluster.nodes) node.bucket = { open: (clock) => used.open(node.id, clock), localBytes: 0 }
+    const copy = cluster.copy()
+    await start(cluster)
+    return { cluster, used, copy }
   }
 
   it('gets its first claim without an operator, although an object is missing', async () => {
@@ -399,20 +396,15 @@ describe('the folder of machine version 6', () => {
     expect(claimsIn(used)).toHaveLength(1)
   })
 
-  it('loses nothing to a copy that is still at that version', async () => {
-    const { cluster, store, evicted, liveKeys } = await bucketCluster({ nodes: 1, heldBackAt: 6 })
-    await cluster.append(14)
-    await evicted()
-    const [keys, staging] = [liveKeys(), cluster.copy()]
-    cluster.nodes[0]!.release = 'present'
-    await start(cluster)
-    await cluster.operate({ what: 'upgrade', timeoutMs: 10_000 })
+  it('loses nothing to a copy that is upgraded later', async () => {
+    const { cluster, used: store, copy: staging } = await upgrade((given) => given, 'offloaded-1')
+    const keys = store.segmentKeys
     await cluster.until(() => claimsIn(store).length > 0)
     await start(staging)
     await staging.run(staging.client.stream('s').delete())
     await staging.pass(3 * DELETE_AFTER_MS)
-    const { members } = (await staging.run(staging.client.admin.bucketStatus()))!
-    expect([store.segmentKeys, members[0]!.problem]).toEqual([keys.toSorted(), expect.stringContaining('is a copy')])
+    expect(store.segmentKeys).toEqual(expect.arrayContaining(keys))
+    expect(usageOf(staging).folder).not.toBe(usageOf(cluster).folder)
   })
 
   it('gets no claim in a store that has only its older objects', async () => {

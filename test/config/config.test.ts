@@ -5,7 +5,7 @@ import { parseNodeOptions } from '../../node/config/config.ts'
 import type { NodeOptions } from '../../node/index.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 
 const three = { n1: 'ws://127.0.0.1:7101', n2: 'ws://127.0.0.1:7102', n3: 'ws://127.0.0.1:7103' }
 const valid: NodeOptions = { id: 'n1', listen: '127.0.0.1:7101', dataDir: './data/n1', cluster: three, logger: false }
@@ -173,6 +173,15 @@ it('an adapter that listens beyond loopback requires tokens', () => {
   expect(parseNodeOptions({ ...options, tokens: ['t1'] }, { line: {} }).adapters).toEqual({
     line: { listen: { host: '0.0.0.0', port: 4242 } },
   })
+})
+
+it('a node cannot be held back below the machine version of the previous release', () => {
+  expect(parseNodeOptions({ ...valid, machineVersionMax: MACHINE_VERSION_MIN }).machineVersionMax).toBe(
+    MACHINE_VERSION_MIN,
+  )
+  expect(rejection({ ...valid, machineVersionMax: MACHINE_VERSION_MIN - 1 })).toMatch(
+    /^machineVersionMax: .* stay on that release/,
+  )
 })
 
 it('the doc comment of each numeric option states its default', () => {

@@ -21,6 +21,7 @@ import {
   type RequestedItem,
   type Welcome,
 } from '../../wire/frames/session.ts'
+import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
 import { encodeFrame, entryOf } from '../machine/support/frames.ts'
 import { World } from '../machine/support/world.ts'
@@ -56,7 +57,7 @@ class TestClient {
   }
 
   hello(fields: Partial<Hello> = {}): void {
-    this.send(encodeSessionFrame(FrameKind.hello, { version: 1, connection: 1, ...fields }))
+    this.send(encodeSessionFrame(FrameKind.hello, { version: 1, release: RELEASE, connection: 1, ...fields }))
   }
 
   send(frame: Uint8Array): void {
@@ -213,6 +214,24 @@ it('a gateway knows the user of each session by the token of its hello', async (
   expect(scene.gateway.session(client.session)?.user).toBe(access.authenticateSync({ token: 't' }))
 })
 
+it.each([
+  { hello: { release: PREVIOUS_RELEASE }, isServed: true },
+  { hello: { release: '0.10.0' }, isServed: true },
+  { hello: { release: '1.0.0' }, isServed: true },
+  { hello: { release: undefined as never, acceptsUnlessStarted: true }, isServed: true },
+  { hello: { release: undefined as never, acceptsRemoved: true }, isServed: false },
+  { hello: { release: '0.6.0', acceptsUnlessStarted: true }, isServed: false },
+  { hello: { release: 'newest' }, isServed: false },
+])('a gateway serves no client that is older than the previous release: %j', async ({ hello, isServed }) => {
+  const scene = new Scene()
+  const client = new TestClient(scene.gateway)
+  client.hello(hello)
+  await scene.commit()
+  expect(client.kinds).toEqual([isServed ? 'welcome' : 'fault'])
+  const refusal = { code: 'UnsupportedVersion', message: expect.stringContaining(`install meshmq ${PREVIOUS_RELEASE}`) }
+  if (!isServed) expect(client.value(FrameKind.fault)).toEqual(refusal)
+})
+
 it('a gateway counts no dead letters that it had counted in the previous boot of its node', () => {
   const scene = new Scene()
   scene.isRegistered = false
@@ -326,7 +345,7 @@ describe('hellos that wait for their sessions', () => {
     const scene = new Scene()
     // The hello needs some long field. The token is quick to read.
     const token = 'x'.repeat(8 * 1024 * 1024)
-    const { length } = encodeSessionFrame(FrameKind.hello, { version: 1, connection: 1, token })
+    const { length } = encodeSessionFrame(FrameKind.hello, { version: 1, release: RELEASE, connection: 1, token })
     const fitting = Math.floor(HELLO_BYTES_MAX / length)
     const clients = Array.from({ length: fitting + 1 }, () => new TestClient(scene.gateway))
     for (const client of clients) client.hello({ token })

@@ -38,7 +38,13 @@ async function start() {
   const own = { nodeId: 'n', alone: true, generateIncarnation: () => 'n' }
   const storage = await clock.passUntil(openStorage({ ...shared, ...place, ...files, ...own }))
   const limits = { bufferBytesMax: 1 << 20, handshakeTimeoutMs: HOUR_MS, pingIntervalMs: HOUR_MS }
-  const peers = { cluster: 'c', secret: 's', self: selfOf(storage.identity), dial() {}, peers: new Map() }
+  const peers = {
+    cluster: 'c',
+    secret: 's',
+    self: selfOf(storage.identity, undefined, () => core.machineUpgrade.versions),
+    dial() {},
+    peers: new Map(),
+  }
   const core = new NodeCore({
     ...shared,
     config,

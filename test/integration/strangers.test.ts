@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { startNode } from '../../node/index.ts'
 import { PEER_VERSION } from '../../node/peers/envelope.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
+import { RELEASE } from '../../wire/release.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { RawSocket } from '../support/raw-socket.ts'
 import { LoopbackMesh } from './mesh.ts'
@@ -34,7 +35,7 @@ describe('an unauthenticated caller', () => {
     for (const token of ['the-token', 'a-guess']) {
       const stranger = new RawSocket(url, '/client')
       await stranger.opened
-      stranger.send(helloFrame({ version: PROTOCOL_VERSION, connection: 1, token, held }))
+      stranger.send(helloFrame({ version: PROTOCOL_VERSION, release: RELEASE, connection: 1, token, held }))
       const { fault } = await stranger.ended
       expect(fault?.code).toBe(token === 'a-guess' ? 'Unauthorized' : 'Protocol')
       expect(fault?.message.length).toBeLessThan(200)
@@ -50,7 +51,7 @@ describe('an unauthenticated caller', () => {
   ])('that sends invalid held deliveries (%s) gets a coded fault', async (_, held) => {
     const stranger = new RawSocket(url, '/client')
     await stranger.opened
-    stranger.send(helloFrame({ version: PROTOCOL_VERSION, connection: 1, token: 'the-token', held }))
+    stranger.send(helloFrame({ version: PROTOCOL_VERSION, release: RELEASE, connection: 1, token: 'the-token', held }))
     expect((await stranger.ended).fault).toMatchObject({ code: 'Protocol' })
   })
 })

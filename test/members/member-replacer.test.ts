@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { MemberReplacer } from '../../node/members/member-replacer.ts'
 import type { ChangeRejection, Membership, MembershipChange } from '../../raft/index.ts'
 import { HandClock, silent } from '../checkpointing/support.ts'
+import { machine } from '../support/machine-versions.ts'
 
 const member = (id: string, incarnation = 'old') => ({ id, incarnation })
 
@@ -83,6 +84,7 @@ describe('the member replacer', () => {
               bootId: boot,
               clusterId: 'c',
               joined: joined.has(incarnation),
+              machine,
             })),
         sendReplaced: (to, notice) => void notices.push([to, notice]),
       },

@@ -40,14 +40,6 @@ it("One follower's heap raises the alarm on all nodes, until it has room again",
   await cluster.run(queue.send(1))
 })
 
-it('Before the cluster has the alarm, the members tell each other whose heap would raise it', async () => {
-  const { cluster, fill } = await start({ heldBackAt: 6 })
-  const [follower] = cluster.followers
-  fill(follower, 0.38)
-  const members = await cluster.run(cluster.leader.core!.members.resources())
-  expect(members.filter((each) => each.nearMemoryAlarm).map(({ node }) => node)).toEqual([follower!.id])
-})
-
 it('The alarm of a node survives its restart, and ends when the node stays down', async () => {
   const { cluster, queue, reach, fill } = await start()
   const [follower] = cluster.followers

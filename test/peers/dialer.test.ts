@@ -7,12 +7,13 @@ import { Listener } from '../../node/peers/listener.ts'
 import type { MeshOptions } from '../../node/peers/mesh-options.ts'
 import { dialPeer } from '../../node/peers/peer-sockets.ts'
 import { openListeners } from '../support/listeners.ts'
+import { machine } from '../support/machine-versions.ts'
 
 function optionsOf(node: string): MeshOptions {
   return {
     cluster: 'mesh',
     secret: 's3cret',
-    self: { node, incarnation: node, bootId: 1, clusterId: undefined, joined: false },
+    self: { node, incarnation: node, bootId: 1, clusterId: undefined, joined: false, machine },
     group: { id: 0, incarnation: 1 },
     clock: systemClock,
     random: Math.random,

@@ -1,13 +1,18 @@
 import { describe, expect, it } from 'vitest'
 import { Acceptance, Dialing, HANDSHAKE_BYTES_MAX, type HandshakeOptions, selfOf } from '../../node/peers/handshake.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN as MIN } from '../../wire/machine-version.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
+const machine = { known: MACHINE_VERSION, allowed: MACHINE_VERSION, inForce: 3 }
 const n1: HandshakeOptions = {
   cluster: 'mesh',
   secret: 's3cret',
-  self: { node: 'n1', incarnation: 'a', bootId: 5, clusterId: undefined, joined: false },
+  self: { node: 'n1', incarnation: 'a', bootId: 5, clusterId: undefined, joined: false, machine },
 }
-const n2: HandshakeOptions = { ...n1, self: { node: 'n2', incarnation: 'b', bootId: 9, clusterId: 'c', joined: true } }
+const n2: HandshakeOptions = {
+  ...n1,
+  self: { node: 'n2', incarnation: 'b', bootId: 9, clusterId: 'c', joined: true, machine },
+}
 
 function shake(dialer: HandshakeOptions, acceptor: HandshakeOptions, to = acceptor.self.node) {
   const acceptance = new Acceptance(acceptor)
@@ -52,18 +57,30 @@ describe('the handshake of peers', () => {
     self: { ...n1.self, machine: { known, allowed, inForce } },
   })
 
-  it.each([
-    ['a release that lacks the active machine version', withMachine(4, 4, 3)],
-    ['a release that supports only the first machine version', n1],
-  ])('refuses %s, and names the version', (_, old) => {
-    const raised = { ...withMachine(5, 5, 5), self: { ...withMachine(5, 5, 5).self, node: 'n2' } }
+  it('refuses a release that lacks the active machine version, and names the version', () => {
+    const old = withMachine(MIN, MIN, MIN)
+    const raised = { ...n2, self: { ...n2.self, machine: { ...machine, inForce: MACHINE_VERSION } } }
     for (const shaking of [() => shake(old, raised), () => shake(raised, old)])
-      expect(shaking).toThrow("node 'n1' needs a newer release: its cluster has machine version 5 in force")
+      expect(shaking).toThrow(`node 'n1' needs a newer release: its cluster has machine version ${MACHINE_VERSION} in`)
+  })
+
+  it.each([
+    ['an older release', withMachine(MIN - 1, MIN - 1, MIN - 1), /'n1' is older than .* stop all nodes/],
+    ['the first release', { ...n1, self: { ...n1.self, machine: undefined as never } }, /'n1' is older than/],
+    ['a node that is held back further', withMachine(MIN, MIN - 1, 3), /'n1' is held back .* machineVersionMax/],
+  ])('refuses %s beside this one, and names the remedy', (_, old, remedy) => {
+    const acceptance = new Acceptance(n2)
+    expect(() => acceptance.accept(new Dialing(old, 'n2').answer(acceptance.challenge()))).toThrow(remedy)
+  })
+
+  it('accepts the previous release with an empty directory, or with a version in force that is older', () => {
+    for (const inForce of [3, MIN - 1])
+      expect(shake(withMachine(MIN, MIN, inForce), n2).seenByAcceptor.machine.inForce).toBe(inForce)
   })
 
   it('accepts a node whose operator pins a version below the active one', () => {
-    const raised = { ...withMachine(5, 5, 5), self: { ...withMachine(5, 5, 5).self, node: 'n2' } }
-    expect(shake(withMachine(5, 3, 3), raised).seenByAcceptor.machine).toEqual({ known: 5, allowed: 3, inForce: 3 })
+    const raised = { ...n2, self: { ...n2.self, machine: { ...machine, inForce: MACHINE_VERSION } } }
+    expect(shake(withMachine(MACHINE_VERSION, MIN, MIN), raised).seenByAcceptor.machine.allowed).toBe(MIN)
   })
 
   it.each([
@@ -108,7 +125,7 @@ describe('the handshake of peers', () => {
       clusterId: undefined as string | undefined,
       joined: false,
     }
-    const changing = { ...n1, self: selfOf(directory) }
+    const changing = { ...n1, self: selfOf(directory, undefined, () => machine) }
     expect(shake(changing, n2).seenByAcceptor).toEqual(n1.self)
     directory.clusterId = 'c'
     directory.joined = true
@@ -131,22 +148,11 @@ describe('white space around a secret', () => {
     ['s3cret\n', 's3cret'],
     ['s3cret', ' s3cret '],
     ['s3cret\n', 's3cret '],
-  ])('is ignored between nodes that trim it: %j and %j', (one, other) => {
+  ])('is ignored between nodes: %j and %j', (one, other) => {
     shake(withSecret(n1, one), withSecret(n2, other))
   })
 
-  it('counts for an earlier node, which has it too', () => {
-    const raw = 's3cret\n'
-    // The earlier release does not announce `trims`.
-    const earlier = new Acceptance(withSecret(n2, raw))
-    const { trims: _, ...challenge } = decode(earlier.challenge()) as Record<string, unknown>
-    const dialing = new Dialing(withSecret(n1, raw), 'n2')
-    const { reply } = earlier.accept(dialing.answer(encode(challenge)))
-    expect(dialing.complete(reply).node).toBe('n2')
-    // The proof includes the white space, so a node with only the trimmed secret rejects it.
-    const strict = new Acceptance(withSecret(n2, 's3cret'))
-    const plain = decode(strict.challenge()) as Record<string, unknown>
-    const answer = new Dialing(withSecret(n1, raw), 'n2').answer(encode({ ...plain, trims: undefined }))
-    expect(() => strict.accept(answer)).toThrow("node 'n1' does not know the cluster secret")
+  it('is trimmed by a dialer of the previous release, which the challenge tells to', () => {
+    expect(decode(new Acceptance(n2).challenge())).toMatchObject({ trims: true })
   })
 })

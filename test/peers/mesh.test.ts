@@ -1,4 +1,5 @@
 /** Links between nodes where two processes have one id: real sockets on loopback, in this process. */
+
 import { afterEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import { systemClock } from '../../node/base/clock.ts'
@@ -11,6 +12,7 @@ import { dialPeer } from '../../node/peers/peer-sockets.ts'
 import type { MeshNode } from '../../node/peers/ports.ts'
 import { eventually } from '../support/eventually.ts'
 import { type OpenListeners, openListeners } from '../support/listeners.ts'
+import { machine } from '../support/machine-versions.ts'
 import { freePorts } from '../support/place.ts'
 
 const closers: (() => void)[] = []
@@ -72,6 +74,7 @@ class Station {
         bootId: 1,
         clusterId: undefined,
         joined: false,
+        machine,
         place: `port ${port}`,
         ...self,
       },
@@ -131,7 +134,7 @@ async function call(port: number, self: PeerIdentity, to: string, silent: boolea
 
 it('a node knows what the clocks of its peers show', async () => {
   const [one, two] = (await freePorts(2)) as [number, number]
-  const identity = { clusterId: undefined, joined: false, bootId: 1 }
+  const identity = { clusterId: undefined, joined: false, machine, bootId: 1 }
   const node = new Station({ ...identity, node: 'n1', incarnation: 'a' }, one, { n2: two })
   expect(node.mesh.clockOffset('n2')).toBeUndefined()
   const yearMs = 365 * 24 * 3_600_000
@@ -148,7 +151,7 @@ it('a node knows what the clocks of its peers show', async () => {
 
 describe('a node that two processes with one id dial', () => {
   const n1 = (incarnation: string, bootId = 1): PeerIdentity => {
-    return { node: 'n1', incarnation, bootId, clusterId: undefined, joined: false }
+    return { node: 'n1', incarnation, bootId, clusterId: undefined, joined: false, machine }
   }
 
   it('keeps its links to the one that runs, and both sides log which one that is', async () => {

@@ -8,6 +8,7 @@ import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { encodeSessionFrame, type Welcome } from '../../wire/frames/session.ts'
 import { encodeSettleFrame, SettleOutcome } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
+import { RELEASE } from '../../wire/release.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 import { metricOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
@@ -130,7 +131,7 @@ describe('a client with an invalid handshake', () => {
   })
 
   function hello(fields: object): Uint8Array {
-    return behind(FrameKind.hello, encode({ version: PROTOCOL_VERSION, ...fields }))
+    return behind(FrameKind.hello, encode({ version: PROTOCOL_VERSION, release: RELEASE, ...fields }))
   }
 })
 
@@ -140,7 +141,10 @@ describe('a session that sends invalid frames', () => {
     ['an empty frame', () => new Uint8Array(0)],
     ['a text frame', () => 'hello'],
     ['an unknown kind of frame', () => Uint8Array.of(200)],
-    ['a second hello', () => encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, connection: 2 })],
+    [
+      'a second hello',
+      () => encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, release: RELEASE, connection: 2 }),
+    ],
     [
       'a frame that only nodes may send',
       (welcome) => changed(publishFrame(welcome), (view) => view.setUint8(0, FrameKind.node)),
@@ -335,7 +339,8 @@ describe('a burst', () => {
     }
     const socket = new RawSocket(url, n % 2 === 0 ? '/client' : '/peer')
     await socket.opened
-    if (n % 5 === 3) socket.send(encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, connection: n }))
+    if (n % 5 === 3)
+      socket.send(encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, release: RELEASE, connection: n }))
     socket.socket.terminate()
     await socket.ended
   }

@@ -1,27 +1,31 @@
 /**
  * Opens what a release wrote with all of its features in use (write-features.js): the directories of its three nodes,
- * its backups, and a backup that this build makes of one directory. Each cluster is upgraded and restarted, too.
+ * its backups, and a backup that this build makes of one directory. Each cluster is upgraded and restarted, too. Data
+ * that is older than the previous release's must get that release's machine version before it is served.
  */
-import { createReadStream, readFileSync } from 'node:fs'
+import { createReadStream, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { createGunzip } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
 import { type Client, runLink } from '../../client/index.ts'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { backupNode, repairNode, restoreNode } from '../../node/index.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
+import { packMeshmq } from '../proof/packed.ts'
+import { NodeProcess } from '../proof/process-cluster.ts'
 import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { IdentityProvider } from '../support/identity-provider.ts'
+import { hasAllRuns } from '../support/property.ts'
 import { loadObjects } from './objects.ts'
 import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
 import { expectProtocolsContinue } from './protocol-rules.ts'
 import { type Issued, readProtocolState } from './protocol-state.ts'
 import { unpack } from './released.ts'
-import { newestOrAll, releasesFrom } from './releases.ts'
+import { newestOrAll, type Release, releasesFrom } from './releases.ts'
 import { expectVersion6Continues, type Version6Report, waitForUploads } from './version-6-rules.ts'
 import { CLERK, readVersion6State } from './version-6-state.ts'
 import { expectVersion7Continues, readVersion7State } from './version-7-state.ts'
@@ -48,30 +52,42 @@ interface Report {
 interface Opened {
   readonly folder: string
   readonly report: Report
-  readonly machineVersion: number
   /** The contents of the bucket. */
   readonly objects: ReadonlyMap<string, Buffer>
   readonly isRestored: boolean
   /** The messages of the queue `late`. */
   readonly late: readonly string[]
+  /** This member starts only after the others have served. */
+  readonly gone?: string
 }
 
 const OPTIONS = { tokens: [TOKEN], accessKeySecret: ACCESS_KEY_SECRET, segmentBytes: 2 * 1024 * 1024 }
 const MOVED = 600
 
-describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $version', ({ release, machineVersion }) => {
+const prepare = async (count: number) => closeAfterTest(await LoopbackMesh.prepare(OPTIONS, count))
+
+function recordOf({ release }: Release): Pick<Opened, 'folder' | 'report' | 'objects'> {
   const folder = path.join(import.meta.dirname, release, 'features')
   const report = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Report
+  return { folder, report, objects: report.version6 ? loadObjects(folder) : new Map() }
+}
+
+async function withDirectories(folder: string): Promise<LoopbackMesh> {
+  const mesh = await prepare(3)
+  for (const id of mesh.ids) unpack(path.join(folder, id), mesh.dataDir(id))
+  return mesh
+}
+
+describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $version', (release) => {
+  const withBucket = recordOf(release)
+  const { folder, report } = withBucket
   const refer = report.version6 !== undefined
-  const prepare = async (count: number) => closeAfterTest(await LoopbackMesh.prepare(OPTIONS, count))
   const restore = (mesh: LoopbackMesh, file: AsyncIterable<Uint8Array>) =>
     restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
   const unzip = (name: string) => createReadStream(path.join(folder, name)).pipe(createGunzip())
-  const withBucket = { folder, report, machineVersion, objects: refer ? loadObjects(folder) : new Map() }
 
   test('are in its data directories', async () => {
-    const mesh = await prepare(3)
-    for (const id of mesh.ids) unpack(path.join(folder, id), mesh.dataDir(id))
+    const mesh = await withDirectories(folder)
     expect((await repairNode(mesh.dataDir('n1'))).findings).toEqual([])
     await check(mesh, { ...withBucket, isRestored: false, late: ['after the backup'] })
   })
@@ -100,6 +116,36 @@ describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $vers
   })
 })
 
+const older = releasesFrom('0.2.0').filter(({ machineVersion }) => machineVersion < MACHINE_VERSION_MIN)
+
+// 0.4.0 is the first release with a bucket.
+describe.each(older.filter(({ version }) => hasAllRuns || version === '0.4.0'))('the data of $version', (release) => {
+  const opened = { ...recordOf(release), isRestored: false, late: ['after the backup'] }
+
+  test('is served while one of three nodes is gone, which catches up later', async () => {
+    await check(await withDirectories(opened.folder), { ...opened, gone: 'n3' })
+  })
+
+  test('survives a kill of all nodes while the leader raises its machine version', async () => {
+    const mesh = await withDirectories(opened.folder)
+    await packMeshmq()
+    const cluster = Object.fromEntries(mesh.ids.map((id) => [id, mesh.url(id)]))
+    const nodes = mesh.ids.map((id) => {
+      const [dataDir, config] = [mesh.dataDir(id), `${mesh.dataDir(id)}.json`]
+      writeFileSync(config, JSON.stringify({ ...OPTIONS, id, listen: new URL(mesh.url(id)).host, dataDir, cluster }))
+      return new NodeProcess(id, mesh.url(id), config)
+    })
+    try {
+      for (const node of nodes) node.start()
+      const isRaising = () => nodes.some(({ output }) => output.includes('upgrading the machine version'))
+      await eventually(isRaising, { pollMs: 1, withinMs: 120_000 })
+    } finally {
+      await Promise.all(nodes.map((node) => node.kill()))
+    }
+    await check(mesh, opened)
+  }, 300_000)
+})
+
 /** Starts the object store and the cluster at the other end of the links. */
 async function startSurroundings({ folder, objects }: Opened) {
   const store = closeAfterTest(await MemoryObjectStore.start())
@@ -117,27 +163,28 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   const surroundings = version6 && (await startSurroundings(opened))
   const ports = () => mesh.node('n1').adapterPorts
   const clustersOf = (client: Client) => ({ client, ports: ports(), remote: surroundings!.remote, runLink })
-  const start = async () => {
+  const start = async (ids = mesh.ids) => {
     const optionsOf = (id: string) => ({
       ...(protocols && id === 'n1' && patientAdapterOptions()),
       bucket: surroundings?.bucket,
       issuers: provider.issuers,
     })
-    await Promise.all(mesh.ids.map((id) => mesh.startNode(id, optionsOf(id))))
+    await Promise.all(ids.map((id) => mesh.startNode(id, optionsOf(id))))
     await mesh.ready()
     const client = await mesh.clientOf(undefined, { token: TOKEN, logger: false })
     await expectState(client, report)
+    // A reader passes a lost object only after every member has said that it has no copy.
+    if (mesh.runningUrls.length < mesh.ids.length) return client
     if (protocols) expect(await readProtocolState(client, ports(), protocols.issued)).toMatchObject(protocols.state)
     if (version6) expect(await readVersion6State(clustersOf(client), version6.issued)).toMatchObject(version6.state)
     if (version7) expect(await readVersion7State(ports())).toEqual(version7)
     if (version9) expect(await readVersion9State(client, ports())).toEqual(version9)
     return client
   }
-  const before = await start()
-  await before.close()
+  await (await start(mesh.ids.filter((id) => id !== opened.gone))).close()
+  expect(mesh.node('n1').status().machine.version).toBe(MACHINE_VERSION_MIN)
+  if (opened.gone) await (await start([opened.gone])).close()
   const claims = () => [...(surroundings?.store.objects.keys() ?? [])].filter((key) => key.includes('/claim.'))
-  if (version6) expect(mesh.node('n1').status().machine.version).toBe(opened.machineVersion)
-  if (!version7) expect(claims()).toEqual([])
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {
     const { leader } = statuses()[0]!

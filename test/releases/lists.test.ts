@@ -8,7 +8,7 @@ import { addRelease, prepareForUsers } from '../../scripts/release/lists.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 
 const FILES = `README.md CHANGELOG.md package.json package-lock.json docs deploy/helm/meshmq/Chart.yaml
-  test/releases/releases.ts wire/machine-version.ts`.split(/\s+/)
+  test/releases/releases.ts wire/machine-version.ts wire/release.ts`.split(/\s+/)
 const version = packageVersion().split('-')[0]!
 const next = version.replace(/\.(\d+)\.\d+$/, (_, minor) => `.${Number(minor) + 1}.0`)
 const changelog = (unreleased: string) => `# Changelog\n\n## Unreleased\n\n${unreleased}\n\n## 0.1.0\n\nFirst.\n`
@@ -49,6 +49,8 @@ it('the branch lists the release, and goes on with the next version and machine 
   const [machine, nextMachine] = [MACHINE_VERSION, MACHINE_VERSION + 1]
   expect(versions()).toEqual(Array(4).fill(`${next}-dev`))
   expect(read('wire/machine-version.ts')).toContain(`const MACHINE_VERSION = ${nextMachine}\n`)
+  expect(read('wire/machine-version.ts')).toContain(`const MACHINE_VERSION_MIN = ${machine}\n`)
+  expect(read('wire/release.ts')).toContain(`RELEASE = '${next}'\nexport const PREVIOUS_RELEASE = '${version}'\n`)
   expect(read('test/releases/releases.ts')).toContain(
     `'0123abcd', version: '${version}', machineVersion: ${machine} },\n]`,
   )

@@ -2,13 +2,15 @@
  * Opens data directories that earlier releases wrote (write.js), and expects all their data. Each folder beside this
  * file is one release. The directories of a release are never written again; a later release adds its own.
  */
-import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
-import { afterEach, describe, expect, test } from 'vitest'
-import { type Client, connect, type QueueStats } from '../../client/index.ts'
-import { type MeshNode, startNode } from '../../node/index.ts'
+import { describe, expect, test } from 'vitest'
+import type { Client, QueueStats } from '../../client/index.ts'
+import { backupNode, restoreNode } from '../../node/index.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { agreedState } from '../support/admin.ts'
-import { freePorts, realDiskFolder } from '../support/place.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { unpack } from './released.ts'
 import { newestOrAll, RELEASES } from './releases.ts'
 
@@ -21,33 +23,18 @@ interface Report {
 /** Longer than the time after which messages of a client that is gone return to their queue, milliseconds. */
 const HELD_MS = 60_000
 
-const closing: (() => unknown)[] = []
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
-})
-
-async function open(release: string, kind: string): Promise<{ report: Report; urls: string[]; client: Client }> {
+/** `how`: which nodes start, or `restored` for a backup of the first directory. */
+async function open(release: string, kind: string, how: string): Promise<{ report: Report; mesh: LoopbackMesh }> {
   const from = path.join(import.meta.dirname, release, kind)
-  const folder = realDiskFolder()
-  closing.push(() => rmSync(folder, { recursive: true, force: true }))
-  const ids = readdirSync(from).filter((each) => each !== 'told.json')
-  const ports = await freePorts(ids.length)
-  const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://127.0.0.1:${ports[i]}`]))
-  const nodes = await Promise.all(
-    ids.map((id) => {
-      const dataDir = path.join(folder, id)
-      unpack(path.join(from, id), dataDir)
-      // The log files are small, as they were in the release.
-      return startNode({ id, listen: new URL(cluster[id]!).host, dataDir, cluster, logger: false })
-    }),
-  )
-  closing.push(() => Promise.all(nodes.map((node: MeshNode) => node.stop())))
-  await Promise.all(nodes.map((node) => node.ready()))
-  const urls = Object.values(cluster)
-  const client = await connect({ servers: urls })
-  closing.push(() => client.close())
-  return { report: JSON.parse(readFileSync(path.join(from, 'told.json'), 'utf8')) as Report, urls, client }
+  const mesh = closeAfterTest(await LoopbackMesh.prepare({}, readdirSync(from).length - 1))
+  if (how === 'restored') {
+    unpack(path.join(from, 'n1'), mesh.dataDir('left'))
+    const file = backupNode(mesh.dataDir('left'))
+    await restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
+  } else for (const id of mesh.ids) unpack(path.join(from, id), mesh.dataDir(id))
+  await Promise.all((how === 'restored' ? mesh.ids : how.split(' ')).map((id) => mesh.startNode(id)))
+  await mesh.ready()
+  return { report: JSON.parse(readFileSync(path.join(from, 'told.json'), 'utf8')) as Report, mesh }
 }
 
 /** Returns the body and attempt of each waiting message, in order. */
@@ -63,12 +50,18 @@ const late = Array.from({ length: 10 }, (_, i) => [{ order: 100 + i }, 1])
 /** `job 0` was given back, and `job 1` is delayed for a day. */
 const jobs = [['job 0', 2], ...Array.from({ length: 8 }, (_, i) => [`job ${2 + i}`, 1])]
 
-describe.each(newestOrAll(RELEASES))('data that release $version wrote', ({ release }) => {
+const lost = [[{ order: 'torn' }, 1]]
+
+describe.each([RELEASES[0], ...newestOrAll(RELEASES.slice(1))])('data that release $version wrote', ({ release }) => {
   test.each([
-    { kind: 'sole', title: 'a node alone, whose last write was torn, has all but that', torn: [] },
-    { kind: 'three', title: 'three nodes have what one of them lost', torn: [[{ order: 'torn' }, 1]] },
-  ])('$title', async ({ kind, torn }) => {
-    const { report, urls, client } = await open(release, kind)
+    { kind: 'sole', how: 'n1', title: 'a node alone, whose last write was torn, has all but that', torn: [] },
+    { kind: 'three', how: 'n1 n2 n3', title: 'three nodes have what one of them lost', torn: lost },
+    { kind: 'three', how: 'n2 n3', title: 'two of three nodes have everything', torn: lost },
+  ])('$title', async ({ kind, how, torn }) => {
+    const { report, mesh } = await open(release, kind, how)
+    const first = how.slice(0, 2)
+    expect(mesh.node(first).status().machine.version).toBe(MACHINE_VERSION_MIN)
+    const [urls, client] = [mesh.runningUrls, await mesh.client(first)]
     for (const [queue, before] of Object.entries(report.queues)) {
       const more = before.bindings.some((pattern) => pattern !== 'jobs.#') ? torn.length : 0
       const { ready, unsettled, delayed, bindings } = await client.queue(queue).stats({ consistent: true })
@@ -92,5 +85,13 @@ describe.each(newestOrAll(RELEASES))('data that release $version wrote', ({ rele
     const { id } = await client.publish('orders.new', 'after the upgrade')
     expect((await takeAll(client, 'orders')).ids).toEqual([id])
     if (urls.length > 1) await agreedState(urls)
+  })
+
+  test('a backup of a directory has the messages, and is served under current rules', async () => {
+    const { report, mesh } = await open(release, 'sole', 'restored')
+    expect(mesh.node('n1').status().machine.version).toBe(MACHINE_VERSION_MIN)
+    const client = await mesh.client('n1')
+    for (const [queue, { ready, unsettled, delayed }] of Object.entries(report.queues))
+      expect(await client.queue(queue).stats()).toMatchObject({ ready: ready + unsettled, delayed })
   })
 })

@@ -1,4 +1,5 @@
 /** A plain WebSocket for tests that write the protocol by hand, mostly with errors. */
+
 import { WebSocket } from 'ws'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import {
@@ -8,6 +9,7 @@ import {
   type Hello,
   type Welcome,
 } from '../../wire/frames/session.ts'
+import { RELEASE } from '../../wire/release.ts'
 
 export interface SocketEnd {
   /** The last frame that the other side sent before the end, if it was a fault. */
@@ -73,7 +75,9 @@ export class RawSocket {
 
   async handshake(hello: Partial<Hello> = {}): Promise<Welcome> {
     await this.opened
-    this.send(encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, connection: 1, ...hello }))
+    this.send(
+      encodeSessionFrame(FrameKind.hello, { version: PROTOCOL_VERSION, release: RELEASE, connection: 1, ...hello }),
+    )
     return decodeSessionFrame(await this.frame(FrameKind.welcome)) as Welcome
   }
 }

@@ -3,7 +3,8 @@ import { readdirSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { packageVersion } from '../../node/base/version.ts'
 import { featureVersions } from '../../wire/features.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
 import { NEWEST_RELEASE, RELEASES } from '../releases/releases.ts'
 import { isProduct, markdownIn, readSources, readText } from './sources.ts'
 
@@ -11,6 +12,15 @@ it('this build reports a later version than the last release', () => {
   const [number] = packageVersion().split('-')
   expect(number).toMatch(/^\d+\.\d+\.\d+$/)
   expect(number!.localeCompare(NEWEST_RELEASE.version, 'en', { numeric: true }), packageVersion()).toBe(1)
+})
+
+it('this build knows its own release and the previous one, which alone runs beside it', () => {
+  const { version, machineVersion } = NEWEST_RELEASE
+  expect([RELEASE, PREVIOUS_RELEASE, MACHINE_VERSION_MIN]).toEqual([
+    packageVersion().split('-')[0],
+    version,
+    machineVersion,
+  ])
 })
 
 it('the lock file, the chart and the commands of the manual have the version of this build', () => {

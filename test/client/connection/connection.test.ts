@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { type ConnectOptions, connectWith, MeshError, type Status } from '../../../client/index.ts'
 import { CLIENT_FRAME_BYTES_MAX } from '../../../wire/frames/session.ts'
+import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
+import { RELEASE } from '../../../wire/release.ts'
 import { ManualClock } from '../support/manual-clock.ts'
 import { connected, watched } from '../support/scene.ts'
 import { ScriptedNode } from '../support/scripted-node.ts'
@@ -60,6 +62,7 @@ describe('connect', () => {
     expect(node.hellos).toEqual([
       {
         version: 1,
+        release: RELEASE,
         connection: 1,
         name: 'billing',
         token: 'secret',
@@ -68,6 +71,12 @@ describe('connect', () => {
         frameBytesMax: CLIENT_FRAME_BYTES_MAX,
       },
     ])
+  })
+
+  it.each([undefined, MACHINE_VERSION_MIN - 1])('refuses a cluster with the machine version %s', async (version) => {
+    const { clock, outcome } = connecting({}, (node) => (node.welcomeFields = { machineVersion: version! }))
+    await clock.settle()
+    expect(outcome.error).toMatchObject({ code: 'UnsupportedVersion', message: expect.stringContaining('upgrade the') })
   })
 
   it('starts with a random server and goes round the list when they refuse', async () => {

@@ -9,6 +9,7 @@ import { openWebSocket } from '../../../client/connection/ws-socket.ts'
 import { connect, type OpenSocket, type Socket } from '../../../client/index.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { encodeSessionFrame, type Welcome } from '../../../wire/frames/session.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { eventually } from '../../support/eventually.ts'
 
 let server: WebSocketServer
@@ -155,6 +156,7 @@ const welcome: Welcome = {
   outcomes: [],
   consumers: [],
   heartbeatMs: 5_000,
+  machineVersion: MACHINE_VERSION,
 }
 
 /** Sends each client a welcome, and confirms nothing. */

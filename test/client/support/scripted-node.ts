@@ -27,6 +27,7 @@ import {
 } from '../../../wire/frames/session.ts'
 import { readSettleItem, type SettleItem, settleFailure, settleItemCount } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 import { decode } from '../../../wire/values/msgpack.ts'
@@ -131,6 +132,7 @@ export class ScriptedSocket {
       outcomes: [],
       consumers: [],
       heartbeatMs: this.#node.heartbeatMs,
+      machineVersion: MACHINE_VERSION_MIN,
       ...this.#node.welcomeFields,
       ...fields,
     })

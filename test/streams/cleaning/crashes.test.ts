@@ -1,7 +1,8 @@
 /** Whole simulated nodes lose their power during the migration of a compacted topic, and during its first pass. */
 import { expect, it } from 'vitest'
-import { Cluster, namesOn } from '../support/cluster.ts'
+import { type Cluster, namesOn } from '../support/cluster.ts'
 import { delaySegmentWrites } from '../support/held-writes.ts'
+import { oldCluster } from '../support/old-directories.ts'
 
 const KEYS = [...'abcabdaeb']
 const CURRENT = ['2 c', '5 d', '6 a', '7 e', '8 b']
@@ -10,22 +11,9 @@ const STRIDE = process.env.MESHMQ_RUNS === 'all' ? 1 : 13
 
 /** Returns a cluster that has written a compacted topic in machine version 5, and has just left that version. */
 async function upgraded(nodes: number): Promise<Cluster> {
-  const cluster = await Cluster.start({ nodes, heldBackAt: 5 })
-  const { client } = cluster
-  const definitions = await cluster.run(client.admin.exportDefinitions())
-  const streams = [{ ...definitions.streams![0]!, stream: 'c', compacted: true, config: '{"segment.ms":"1"}' }]
-  await cluster.run(client.admin.importDefinitions({ ...definitions, streams }))
-  for (const [i, key] of KEYS.entries())
-    await cluster.run(client.stream('c').append('t', `${i} ${key}`.padEnd(1_500), { key }))
-  await cluster.run(client.close())
-  await cluster.checkpoint()
-  expect(cluster.leader.core!.replica.machine.version).toBe(5)
-  for (const node of cluster.nodes) {
-    node.crash()
-    node.release = 'present'
-  }
-  await cluster.restart()
-  await cluster.operate({ what: 'upgrade', timeoutMs: 10_000 })
+  const { cluster } = await oldCluster(`compacted-${nodes}`)
+  for (const node of cluster.nodes) node.start()
+  await cluster.until(() => cluster.leader?.core?.replica.hasOlderRules === false)
   return cluster
 }
 

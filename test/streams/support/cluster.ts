@@ -31,7 +31,8 @@ export class Cluster extends NodeGroup {
   #clients = 0
   #appends = 0
 
-  private constructor(setup: ClusterSetup, scheduler = new Scheduler(3), random = new Random(1)) {
+  /** The nodes are not started. */
+  constructor(setup: ClusterSetup, scheduler = new Scheduler(3), random = new Random(1)) {
     super(scheduler, random, new Trace(() => scheduler.now(), undefined), setup)
   }
 

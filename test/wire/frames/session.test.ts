@@ -15,6 +15,7 @@ import { flips, hex, prefixes } from '../support.ts'
 const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.hello]: {
     version: 1,
+    release: '0.8.0',
     name: 'billing',
     token: 'secret',
     session: 4097,
@@ -24,6 +25,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.welcome]: {
     version: 1,
     node: 'n1',
+    machineVersion: 9,
     session: 4097,
     epoch: 8192,
     lastSequence: 7,
