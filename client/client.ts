@@ -177,7 +177,7 @@ export class Client implements AsyncDisposable {
    * - `Validation` if the body cannot be encoded or does not match the schema. The error names the path of the value.
    * - `PayloadTooLarge` if the body is larger than 16 MiB.
    * - `Overloaded` if the client's buffer is full (`maxBufferedBytes`).
-   * - `Unroutable` if `requireQueue` is set and no queue or stream is bound to the topic.
+   * - `Unroutable` if no queue or stream is bound to the topic, unless `requireQueue` is `false`.
    * - `QueueFull` or `DiskFull` if a queue or the cluster is at its limit.
    * - `NoQuorum` or `Connection` at the deadline, or `SessionLost`. If the `outcome` is `unknown`, the message may be
    *   stored; a `dedupId` makes a retry idempotent.

@@ -34,7 +34,7 @@ async function handleOrder(order: Message<Order>): Promise<void> {
   await client.transaction((tx) => {
     tx.ack(order)
     tx.send('invoices', { order: id, amount: total })
-    tx.publish('parcel.packed', { order: id }, { requireQueue: true })
+    tx.publish('parcel.packed', { order: id })
   })
 }
 

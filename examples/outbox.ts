@@ -48,7 +48,7 @@ async function signUp(name: string): Promise<void> {
 
 /** The relay, which runs beside the service. `diesAt` is the row at which it is killed, after publishing the row. */
 async function relay(diesAt?: number): Promise<number> {
-  const client = await connect(server, { requireQueue: true })
+  const client = await connect(server)
   let duplicates = 0
   try {
     for (const { id, topic, body, isPublished } of (await database.read()).outbox) {

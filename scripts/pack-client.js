@@ -34,7 +34,9 @@ The SDK of the message broker meshmq, without the server and the command line.
 import { connect } from 'meshmq-client'
 
 const client = await connect('ws://127.0.0.1:7101')
+await client.subscribe('orders.*', (message) => console.log(message.body), { queue: 'packing' })
 await client.publish('orders.created', { order: 1 })
+await client.drain()
 await client.close()
 \`\`\`
 

@@ -72,7 +72,7 @@ export interface ConnectOptions {
   readonly maxInFlight?: number | undefined
   /**
    * The default of the publish option `requireQueue`. With `true` a message that reaches no queue or stream fails with
-   * `Unroutable`. Default `false`.
+   * `Unroutable`, and with `false` it is confirmed and discarded. Default `true`.
    */
   readonly requireQueue?: boolean | undefined
   /**
@@ -170,7 +170,7 @@ export function readOptions(
     },
     maxBufferedBytes: positive('maxBufferedBytes', options.maxBufferedBytes, 64 * 1024 * 1024),
     maxInFlight: integer('maxInFlight', options.maxInFlight, 16_384, Number.MAX_SAFE_INTEGER),
-    requireQueue: flag('requireQueue', options.requireQueue, false),
+    requireQueue: flag('requireQueue', options.requireQueue, true),
     ...loggerOf(options.logger, clock),
     telemetry: telemetryOf(options.telemetry),
   }

@@ -46,7 +46,7 @@ export interface MessageOptions {
   readonly maxAttempts?: number | undefined
   /**
    * With `true` the call fails with `Unroutable` if no queue or stream is bound to the topic. With `false` such a
-   * message is confirmed and discarded. Default: the client's `requireQueue`.
+   * message is confirmed and discarded. Default: the client's `requireQueue`, which is `true` unless you set it.
    */
   readonly requireQueue?: boolean | undefined
   /**

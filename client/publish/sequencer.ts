@@ -27,6 +27,11 @@ import { meshErrorOf } from '../base/errors.ts'
 import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
+/** The errors of the CLI and of the HTTP route come from the SDK too, so the text names their options. */
+const UNROUTABLE_REMEDIES =
+  'Subscribe or bind a queue first, use broadcast, or allow the loss with requireQueue: false ' +
+  '(HTTP: ?requireQueue=false, CLI: --no-require-queue)'
+
 /**
  * The maximum number of bytes in sent frames without an outcome. It equals what the leader may have in flight to one
  * follower. More would only wait in the leader's memory, ahead of the messages of other clients.
@@ -264,7 +269,8 @@ export class Sequencer {
     for (const frame of this.#frames) {
       const item = frame.items[sequence - frame.first]
       if (item === undefined) continue
-      const error = code === undefined ? undefined : meshErrorOf(code, message, { outcome: 'not-applied' })
+      const text = code === 'Unroutable' && !frame.isControl ? `${message}. ${UNROUTABLE_REMEDIES}` : message
+      const error = code === undefined ? undefined : meshErrorOf(code, text, { outcome: 'not-applied' })
       if (code === 'Conflict') Object.assign(error!, { offset: result?.keyEnd ? Number(result.keyEnd) - 1 : null })
       if (code !== undefined || result !== undefined) this.#countOutcome(sequence)
       item.complete(sequence, error, result)

@@ -43,7 +43,7 @@ export function PublishOnTopic() {
       }
       run={(values) => {
         const { body, options } = messageIn(values)
-        return client.publish(String(values.get('topic')), body, { ...options, requireQueue: true }).then(published)
+        return client.publish(String(values.get('topic')), body, options).then(published)
       }}
     />
   )

@@ -112,7 +112,7 @@ class FanoutClient implements WorkloadClient {
     const { id = null, topic, pattern } = fields(value)
     try {
       if (f === 'drain') return await this.#drainer.drain()
-      if (f === 'publish') await this.#client.publish(String(topic), padded({ id }, value))
+      if (f === 'publish') await this.#client.publish(String(topic), padded({ id }, value), { requireQueue: false })
       else if (f === 'bind') await this.#client.queue(this.#own).bind(String(pattern))
       else await this.#client.queue(this.#own).unbind(String(pattern))
       return { type: 'ok' }

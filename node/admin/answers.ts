@@ -11,6 +11,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   NotFound: 404,
   Precondition: 409,
   PayloadTooLarge: 413,
+  Unroutable: 422,
   LimitExceeded: 429,
   Overloaded: 503,
   QueueFull: 503,

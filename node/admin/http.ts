@@ -125,7 +125,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           // Check the caller's permission here. The message may be published through a shared SDK client that has all
           // permissions.
           (topic) => requirePermission(access.needToPublish(user, topic), topic),
-          path,
+          url,
           request,
           response,
         )

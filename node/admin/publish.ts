@@ -4,7 +4,8 @@
  *     curl --json '{ "order": 1 }' http://127.0.0.1:7101/publish/orders.created
  *
  * The response is sent once a majority has the message on disk: 200 with its `id`. The `outcome` of an error says
- * whether the message may have been stored.
+ * whether the message may have been stored. A message that reaches no queue or stream is refused, unless the query has
+ * `requireQueue=false`.
  *
  * | Content-Type | Body of the message |
  * |---|---|
@@ -35,7 +36,11 @@ export interface MessagePublisher {
   publish(
     topic: string,
     body: unknown,
-    options: { readonly headers: Readonly<Record<string, string>>; readonly contentType?: string },
+    options: {
+      readonly headers: Readonly<Record<string, string>>
+      readonly contentType?: string
+      readonly requireQueue: boolean
+    },
     check: () => void,
     user: User,
   ): Promise<{ readonly id: string }>
@@ -65,7 +70,7 @@ export async function publishMessage(
   budget: BodyBudget,
   user: User,
   check: (topic: string) => void,
-  path: string,
+  url: URL,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -75,13 +80,14 @@ export async function publishMessage(
     if (origin !== undefined && !publisher.accepts(origin, host, user.identity !== undefined)) {
       throw new MeshError('Unauthorized', 'web pages of this origin may not publish')
     }
-    const topic = readTopic(path.slice(PATH.length))
+    const topic = readTopic(url.pathname.slice(PATH.length))
     check(topic)
+    const requireQueue = readRequireQueue(url.searchParams)
     const { id } = await budget.withBody(request, limits.messageBytesMax, async (bytes) => {
       const body = await readContent(request.headers, bytes)
       const type = request.headers['content-type']
       const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
-      const options = { headers: readHeaders(request.headers), ...contentType }
+      const options = { headers: readHeaders(request.headers), ...contentType, requireQueue }
       const beforeSending = () => {
         check(topic)
         isSent = true
@@ -107,6 +113,12 @@ function readTopic(text: string): string {
   } catch {
     throw new MeshError('Validation', 'the topic has a % that begins no encoded character')
   }
+}
+
+function readRequireQueue(query: URLSearchParams): boolean {
+  const value = query.get('requireQueue') ?? 'true'
+  if (value !== 'true' && value !== 'false') throw new MeshError('Validation', 'requireQueue must be true or false')
+  return value === 'true'
 }
 
 async function readContent(headers: IncomingMessage['headers'], bytes: Buffer): Promise<unknown> {

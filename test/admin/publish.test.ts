@@ -58,7 +58,16 @@ describe('a message over HTTP', () => {
     const { post, seen } = await serve()
     expect(await post('/publish/orders.created', sent, typed(type))).toEqual({ status: 200, value: { id: 'm-1' } })
     const contentType = body === bytes ? { contentType: type } : {}
-    expect(seen).toEqual([{ topic: 'orders.created', body, headers: {}, ...contentType }])
+    expect(seen).toEqual([{ topic: 'orders.created', body, headers: {}, requireQueue: true, ...contentType }])
+  })
+
+  it('may be discarded only if its query says so', async () => {
+    const { post, seen } = await serve()
+    expect(await post('/publish/a?requireQueue=no', 'x')).toMatchObject({ status: 400 })
+    await post('/publish/a?requireQueue=false', 'x')
+    expect(seen).toMatchObject([{ topic: 'a', requireQueue: false }])
+    const refusing = await serve({ error: new MeshError('Unroutable', 'no queue is bound') })
+    expect(await refusing.post('/publish/a', 'x')).toMatchObject({ status: 422 })
   })
 
   it('gets its Meshmq-Header headers and its trace context', async () => {

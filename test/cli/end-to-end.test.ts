@@ -154,10 +154,12 @@ describe('meshmq pub and sub', () => {
     expect((await mesh('queue', 'receive', 'unbound', '--ack')).stdout).toBe('unbound hello\n')
   })
 
-  it('fail if no queue gets a message, but only with --require-queue', async () => {
-    expect(await mesh('pub', 'nobody.listens', 'x')).toMatchObject({ code: 0 })
-    const refused = await mesh('pub', 'nobody.listens', 'x', '--require-queue')
-    expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('Unroutable: no queue is bound') })
+  it('fail if no queue gets a message, except with --no-require-queue', async () => {
+    for (const flags of [[], ['--json'], ['--require-queue']]) {
+      const stderr = expect.stringMatching(/Unroutable: no queue is bound to 'nobody.listens'.*--no-require-queue/)
+      expect(await mesh('pub', 'nobody.listens', 'x', ...flags)).toMatchObject({ code: 1, stderr })
+    }
+    expect(await mesh('pub', 'nobody.listens', 'x', '--no-require-queue')).toMatchObject({ code: 0, stderr: '' })
   })
 
   it('purge a queue only with a confirmation', async () => {
@@ -263,15 +265,6 @@ describe('meshmq pub and sub', () => {
     await Promise.all(messages.map((message) => message.ack()))
   })
 
-  it('warn that no queue gets a message, but not with --json', async () => {
-    const { code, stderr } = await mesh('pub', 'nobody.listens', 'x')
-    expect([code, stderr]).toEqual([
-      0,
-      expect.stringMatching(/^meshmq: no queue is bound to 'nobody\.listens'[^\n]+\n$/),
-    ])
-    expect((await mesh('pub', 'nobody.listens', 'x', '--json')).stderr).toBe('')
-  })
-
   it('refuse a pattern as a topic', async () => {
     const { code, stderr } = await mesh('pub', 'orders.*', 'x')
     expect(code).toBe(2)
@@ -353,7 +346,7 @@ describe('meshmq queue and cluster', () => {
     await mesh('pub', 'made.by.hand', 'x')
     expect(await statsOf('made')).toMatchObject({ durable: true, ready: 1, bindings: ['made.#'] })
     expect(await mesh('queue', 'unbind', 'made', 'made.#')).toEqual(silent)
-    await mesh('pub', 'made.by.hand', 'x')
+    await mesh('pub', 'made.by.hand', 'x', '--no-require-queue')
     expect(await statsOf('made')).toMatchObject({ ready: 1, bindings: [] })
     expect(await mesh('queue', 'delete', 'made')).toEqual(silent)
     await expect(statsOf('made')).rejects.toMatchObject({ code: 'NotFound' })

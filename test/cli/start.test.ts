@@ -125,8 +125,14 @@ it('requires a token from clients once it has tokens', async () => {
   const refused = await runCli(['pub', 'a.b', 'x', '--server', url])
   expect(refused.code).toBe(1)
   expect(refused.stderr).toMatch(/^meshmq: Unauthorized: [^\n]+\n$/)
-  expect((await runCli(['pub', 'a.b', 'x', '--server', url, '--token', 't1'])).code).toBe(0)
-  expect((await runCli(['pub', 'a.b', 'x'], { environment: { MESHMQ_SERVERS: url, MESHMQ_TOKEN: 't1' } })).code).toBe(0)
+  expect((await runCli(['pub', 'a.b', 'x', '--no-require-queue', '--server', url, '--token', 't1'])).code).toBe(0)
+  expect(
+    (
+      await runCli(['pub', 'a.b', 'x', '--no-require-queue'], {
+        environment: { MESHMQ_SERVERS: url, MESHMQ_TOKEN: 't1' },
+      })
+    ).code,
+  ).toBe(0)
   const status = await runCli(['cluster', 'status', '--server', url, '--token', 't1'])
   expect(status.stdout).toMatch(/^n1 +leader /m)
 })

@@ -42,7 +42,13 @@ class Run {
   async start(maxInFlight: number): Promise<void> {
     const connecting = connectWith(
       this.node.openSocket,
-      { servers: ['ws://a:1', 'ws://b:2'], logger: false, maxInFlight, reconnect: { initialMs: 2, maxMs: 2 } },
+      {
+        requireQueue: false,
+        servers: ['ws://a:1', 'ws://b:2'],
+        logger: false,
+        maxInFlight,
+        reconnect: { initialMs: 2, maxMs: 2 },
+      },
       this.clock,
     )
     await this.clock.settle()

@@ -73,7 +73,7 @@ it("without the cluster's default binding, the nodes need one of their own to re
     kubectl('auth', 'can-i', '--list', '--as=system:serviceaccount:mq:default').includes('/openid/v1/jwks')
   const token = tokenOf('shop', 'billing', '--audience=meshmq')
   const publish = async ({ urls }: LoopbackMesh) => {
-    const url = `${urls[0]!.replace('ws', 'http')}/publish/billing.jobs`
+    const url = `${urls[0]!.replace('ws', 'http')}/publish/billing.jobs?requireQueue=false`
     return (await fetch(url, { method: 'POST', body: '1', headers: { authorization: `Bearer ${token}` } })).status
   }
   kubectl('delete', 'clusterrolebinding', 'system:service-account-issuer-discovery')

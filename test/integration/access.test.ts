@@ -34,7 +34,7 @@ describe('a client', () => {
 
   it.each(['first-token', 'second-token'])('with %s is let in', async (token) => {
     const client = await mesh.client('n1', { token })
-    await client.publish('a', 1)
+    await client.publish('a', 1, { requireQueue: false })
   })
 })
 

@@ -35,7 +35,7 @@ describe('a node', () => {
     const body = new Uint8Array(32 * 1024)
     const count = 1_000
     const published = Promise.all(Array.from({ length: count }, () => client.publish('a', body)))
-    await other.publish('b', 'small')
+    await other.publish('b', 'small', { requireQueue: false })
     await published
     expect(await client.queue('q').stats({ consistent: true })).toMatchObject({ ready: count })
   })
@@ -68,10 +68,10 @@ describe('a node', () => {
     const second = await mesh.client('n1')
     expect(await new RawSocket(mesh.url('n1'), '/client').ended).toMatchObject({ status: 503 })
     await expect(mesh.client('n1', { connectTimeoutMs: 300 })).rejects.toMatchObject({ name: 'MeshError' })
-    await first.publish('a', 1)
+    await first.publish('a', 1, { requireQueue: false })
     await second.close()
     await eventually(async () => (await metricOf(mesh.url('n1'), 'meshmq_connections')) === 1)
     const third = await mesh.client('n1')
-    await third.publish('a', 1)
+    await third.publish('a', 1, { requireQueue: false })
   })
 })

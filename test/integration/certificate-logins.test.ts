@@ -31,7 +31,7 @@ async function start(rule = 'certificate:cn=billing') {
 it('logs the SDK in as the user that trusts the certificate', async () => {
   const { admin, logIn } = await start('certificate:email=ops@acme.example&cn=billing')
   const client = await logIn(billing)
-  await expect(client.publish('billing.a', 1)).resolves.toHaveProperty('id')
+  await expect(client.publish('billing.a', 1, { requireQueue: false })).resolves.toHaveProperty('id')
   await expect(client.publish('payroll.a', 1)).rejects.toMatchObject({ code: 'Forbidden' })
   expect(JSON.stringify(await admin.connections())).toContain('certificate:CN=billing')
 })
@@ -53,7 +53,7 @@ it('logs in the CLI, over the WebSocket and over HTTP', async () => {
   const { url, ca } = await start()
   const { cert, key } = files.write('billing', [billing])
   const flags = ['--server', url, '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key]
-  expect(await runCli(['pub', 'billing.a', 'note', ...flags])).toMatchObject({ code: 0 })
+  expect(await runCli(['pub', 'billing.a', 'note', '--no-require-queue', ...flags])).toMatchObject({ code: 0 })
   expect(await fetchAdmin(url, '/status', { tls: tlsOf(billing) })).toMatchObject({ ok: true })
   expect(await fetchAdmin(url, '/status', { tls: tlsOf() })).toMatchObject({
     value: { error: { code: 'Unauthorized' } },
@@ -63,7 +63,20 @@ it('logs in the CLI, over the WebSocket and over HTTP', async () => {
 it('takes the key of the CLI from a pipe, which can be read only once', async () => {
   const { url, ca } = await start()
   const { cert, key } = files.write('billing', [billing])
-  const command = [process.execPath, program, 'pub', 'billing.a', 'note', '-s', url, '--tls-ca', ca, '--tls-cert', cert]
+  const command = [
+    process.execPath,
+    program,
+    'pub',
+    'billing.a',
+    'note',
+    '--no-require-queue',
+    '-s',
+    url,
+    '--tls-ca',
+    ca,
+    '--tls-cert',
+    cert,
+  ]
   const run = promisify(execFile)('sh', ['-c', 'cat "$0" | "$@" --tls-key /dev/stdin', key, ...command])
   await expect(run).resolves.toHaveProperty('stdout')
 })
@@ -73,7 +86,9 @@ it("lets the CLI's user choose if several trust the certificate", async () => {
   await admin.setUser('payroll', { trust: { 'certificate:cn=billing': true }, rights: { publish: ['payroll.#'] } })
   const { cert, key } = files.write('billing', [billing])
   const flags = ['--server', url, '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key]
-  expect(await runCli(['pub', 'payroll.a', 'note', ...flags, '--user', 'payroll'])).toMatchObject({ code: 0 })
+  expect(await runCli(['pub', 'payroll.a', 'note', '--no-require-queue', ...flags, '--user', 'payroll'])).toMatchObject(
+    { code: 0 },
+  )
   const status = (user: string, own?: Issued) => fetchAdmin(url, '/status', { tls: tlsOf(own), user })
   expect(await status('billing', billing)).toMatchObject({ ok: true })
   expect(await status('payroll', billing)).toMatchObject({ value: { error: { code: 'Forbidden' } } })
@@ -101,7 +116,7 @@ it('reconnects with the current certificate, also after a rotation was caught ha
   const client = await logIn(undefined, { tls: { ca: members.pem, certificate } })
   await admin.setUser('billing', { trust: { 'certificate:cn=billing': null, 'certificate:cn=rotated': true } })
   await eventually(async () => JSON.stringify(await admin.connections()).includes('certificate:CN=rotated'))
-  await expect(client.publish('billing.a', 1)).resolves.toHaveProperty('id')
+  await expect(client.publish('billing.a', 1, { requireQueue: false })).resolves.toHaveProperty('id')
 })
 
 it('moves to the renewed certificate before the expiry, and keeps its unacknowledged messages', async () => {

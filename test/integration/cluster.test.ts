@@ -32,7 +32,7 @@ describe('a new cluster', () => {
     for (const id of mesh.ids) {
       expect(await probe(mesh, id, '/readyz')).toEqual([200, { status: 'ok' }])
       const client = await mesh.client(id)
-      await client.publish('hello', id)
+      await client.publish('hello', id, { requireQueue: false })
     }
     const statuses = await Promise.all(mesh.urls.map((url) => statusOf(url)))
     expect(new Set(statuses.map(({ clusterId }) => clusterId)).size).toBe(1)
@@ -142,7 +142,7 @@ describe('peers', () => {
     await mesh.startNode(stranger, { ...foreign, logger: { debug() {}, info() {}, warn: note, error: note } })
     await eventually(() => warnings.length > 0)
     const client = await mesh.client(other)
-    for (let n = 1; n <= 20; n++) await client.publish('a', n)
+    for (let n = 1; n <= 20; n++) await client.publish('a', n, { requireQueue: false })
     for (const id of [leader, other]) {
       const { members } = await statusOf(mesh.url(id))
       expect(members.find((member) => member.id === stranger)).toMatchObject({ connected: false })
@@ -169,7 +169,7 @@ describe('two nodes', () => {
     const elsewhere = { listen: `127.0.0.1:${port}`, cluster: { n1: `ws://127.0.0.1:${port}` } }
     const second = startNode({ id: 'n1', dataDir: mesh.dataDir('n1'), logger: false, ...elsewhere })
     await expect(second).rejects.toMatchObject({ code: 'DirectoryInUse' })
-    await (await mesh.client('n1')).publish('a', 1)
+    await (await mesh.client('n1')).publish('a', 1, { requireQueue: false })
   })
 
   it('cannot use the same address: the second one reports that the port is in use', async () => {

@@ -54,19 +54,19 @@ describe('a client that gets bad names from its user', () => {
       ]
       for (const call of calls) await expect(call).rejects.toMatchObject({ code: 'Validation' })
     }
-    await client.publish('good', 1)
+    await client.publish('good', 1, { requireQueue: false })
   })
 
   it('can connect under a name that has half of a character', async () => {
     const client = await mesh.client('n1', { name: 'team \ud83d', connectTimeoutMs: 5_000 })
-    await client.publish('good', 1)
+    await client.publish('good', 1, { requireQueue: false })
   })
 })
 
 describe('closing', () => {
   it('waits until all earlier publishes are stored', async () => {
     const client = await connect({ servers: mesh.url('n1'), logger: false })
-    const published = Array.from({ length: 2_000 }, (_, i) => client.publish('last', i))
+    const published = Array.from({ length: 2_000 }, (_, i) => client.publish('last', i, { requireQueue: false }))
     await client.close()
     expect(new Set((await Promise.all(published)).map(({ id }) => id)).size).toBe(2_000)
   })

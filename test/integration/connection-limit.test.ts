@@ -32,5 +32,5 @@ it('a client learns that a node has no file descriptor for it', async () => {
 it('the client then goes on to the next server', async () => {
   const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = closeAfterTest(await connect({ servers: [full, mesh.url('n1')], serverOrder: 'listed' }))
-  await client.publish('a', 1)
+  await client.publish('a', 1, { requireQueue: false })
 })

@@ -76,7 +76,7 @@ describe('a directory that another one has replaced', () => {
     expect((await statusOf(mesh.url(id))).member).toBe('voter')
     await mesh.stopNode(other)
     const client = await mesh.client(id)
-    await client.publish('a', 'it counts')
+    await client.publish('a', 'it counts', { requireQueue: false })
   })
 
   it('is admitted each time that it was emptied', async () => {
@@ -110,7 +110,7 @@ describe('a directory that another one has replaced', () => {
     await eventually(async () => (await statusOf(mesh.url(id))).member === 'voter')
     await mesh.stopNode(other)
     const client = await mesh.client(id)
-    await client.publish('a', 'it counts')
+    await client.publish('a', 'it counts', { requireQueue: false })
   })
 })
 
@@ -128,7 +128,7 @@ describe('an older copy of a directory', () => {
     await mesh.startNode(id)
     await mesh.ready()
     const client = await mesh.client(other)
-    await client.publish('a', 'the copy lacks this')
+    await client.publish('a', 'the copy lacks this', { requireQueue: false })
     await mesh.stopNode(id)
     rmSync(directory, { recursive: true })
     renameSync(`${directory}-copy`, directory)

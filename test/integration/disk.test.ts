@@ -173,7 +173,7 @@ class DiskMesh {
       // A disk fails only when it is written to, so there must be a write.
       this.#clients
         .at(-1)
-        ?.publish('nobody.listens', 0)
+        ?.publish('nobody.listens', 0, { requireQueue: false })
         .catch(() => {})
       await node.failed.catch(() => {})
       await node.stop()

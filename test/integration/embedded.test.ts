@@ -32,7 +32,7 @@ describe('a client of an embedded node', () => {
   it('needs no token, since it is in the process that holds them', async () => {
     const guarded = closeAfterTest(await LoopbackMesh.start({ tokens: ['secret'] }, 1))
     const inside = closeAfterTest(await guarded.node('n1').connect())
-    await inside.publish('a', 1)
+    await inside.publish('a', 1, { requireQueue: false })
   })
 
   it('takes bodies by value, so that later changes have no effect', async () => {

@@ -67,7 +67,7 @@ it('A message is found in every queue that has it, in flight, delayed and as a d
 it('A message that is gone is distinguished from one that was never published, and a wrong id is refused', async () => {
   const mesh = await startInMemory()
   const client = await mesh.connect()
-  const { id } = await client.publish('nobody', 1)
+  const { id } = await client.publish('nobody', 1, { requireQueue: false })
   expect(await client.find(id)).toMatchObject({ state: 'gone', copies: [], topic: 'nobody' })
   const [, prefix, session, sequence] = /^(.*-)(\d+)-(\d+)$/.exec(id)!
   const find = (number: number, ofSession = Number(session)) => client.find(`${prefix}${ofSession}-${number}`)

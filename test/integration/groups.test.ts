@@ -29,7 +29,7 @@ async function sealed(client: Client, count: number, topicOf = (n: number) => `t
 
 /** Makes each node write a checkpoint. It needs `checkpointBytes` of 1 MiB. */
 async function checkpoint(mesh: LoopbackMesh, client: Client): Promise<void> {
-  await client.publish('nowhere', new Uint8Array(2 * MIB))
+  await client.publish('nowhere', new Uint8Array(2 * MIB), { requireQueue: false })
   for (const url of mesh.urls) await eventually(async () => (await metricOf(url, 'meshmq_checkpoints_total'))! > 0)
 }
 

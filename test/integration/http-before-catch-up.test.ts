@@ -35,15 +35,15 @@ it('answers 503 to credentials that it does not know, and 401 once it has caught
   const { startOthers, statusOf } = await emptied([ROOT])
   const callers = [`Bearer ${SHOP}`, `Basic ${btoa('shop:the-password')}`, 'Bearer wrong', undefined]
   const statuses = (path: string) => Promise.all(callers.map((caller) => statusOf(path, caller)))
-  expect(await statuses('/publish/t')).toEqual([503, 503, 503, 401])
+  expect(await statuses('/publish/t?requireQueue=false')).toEqual([503, 503, 503, 401])
   expect(await statuses('/status')).toEqual([503, 503, 503, 401])
   await startOthers()
-  expect(await statuses('/publish/t')).toEqual([200, 200, 401, 401])
+  expect(await statuses('/publish/t?requireQueue=false')).toEqual([200, 200, 401, 401])
 })
 
 it('does not publish for an anonymous caller who came before the node had caught up with the users', async () => {
   const { startOthers, statusOf } = await emptied([])
-  const publishing = statusOf('/publish/t')
+  const publishing = statusOf('/publish/t?requireQueue=false')
   expect(await statusOf('/status')).toBe(200)
   await startOthers()
   // 503 if the node did not catch up within the time that a publish waits.

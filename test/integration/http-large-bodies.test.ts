@@ -9,7 +9,7 @@ const MIB = 1024 * 1024
 
 it('a node rejects a large body while it holds too many, reads it to its end, and recovers', async () => {
   const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
-  const url = `${mesh.url('n1').replace('ws', 'http')}/publish/large`
+  const url = `${mesh.url('n1').replace('ws', 'http')}/publish/large?requireQueue=false`
   const post = async (bytes: number) => (await fetch(url, { method: 'POST', body: new Uint8Array(bytes) })).status
   const body = new Uint8Array(15 * MIB)
   // These never send their last byte.

@@ -117,7 +117,7 @@ it('While one node knows only the former limit, messages above it are refused wi
   const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 3 }))
   const publish = async () => {
     const client = await mesh.clientOf(mesh.runningUrls)
-    await client.publish('a', new Uint8Array(MIB - 100))
+    await client.publish('a', new Uint8Array(MIB - 100), { requireQueue: false })
     return await client.publish('a', new Uint8Array(2 * MIB), { timeoutMs: 300 })
   }
   const refusal = { code: 'PayloadTooLarge', outcome: 'not-applied' }
@@ -129,7 +129,7 @@ it('While one node knows only the former limit, messages above it are refused wi
     if (id !== 'n3') await expect(publish()).rejects.toMatchObject(refusal)
   }
   const client = await mesh.clientOf()
-  const published = client.publish('a', new Uint8Array(FULL_BYTES), { timeoutMs: 20_000 })
+  const published = client.publish('a', new Uint8Array(FULL_BYTES), { timeoutMs: 20_000, requireQueue: false })
   const url = `${mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
   await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster upgrades' })

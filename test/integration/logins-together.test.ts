@@ -18,7 +18,9 @@ it('200 workers of one machine log in together, over AMQP and HTTP', async () =>
   await Promise.all(connections.map((connection) => connection.close()))
   const post = async () => {
     const headers = { authorization: `Basic ${btoa('web:the-password')}` }
-    return (await fetch(`${mesh.url('n1').replace('ws', 'http')}/publish/t`, { method: 'POST', headers })).status
+    return (
+      await fetch(`${mesh.url('n1').replace('ws', 'http')}/publish/t?requireQueue=false`, { method: 'POST', headers })
+    ).status
   }
   expect(new Set(await together(post))).toEqual(new Set([200]))
 })

@@ -165,7 +165,7 @@ describe('a leader that stops gracefully', () => {
     const stopped = mesh.stopNode(leader)
     const next = await eventually(async () => rest.find((id) => mesh.node(id).status().role === 'leader'))
     expect((await statusOf(mesh.url(next))).term).toBe(term + 1)
-    await client.publish('a', 1)
+    await client.publish('a', 1, { requireQueue: false })
     await stopped
     // The old leader has followed the new one before it left.
     expect(node.status()).toMatchObject({ role: 'follower', leader: next, term: term + 1 })
@@ -198,7 +198,7 @@ describe('a node whose directory was emptied', () => {
     // Now the node counts, since there is a majority of it and one other.
     await mesh.stopNode(other)
     const client = await mesh.clientOf(mesh.runningUrls)
-    await client.publish('a', 'still here')
+    await client.publish('a', 'still here', { requireQueue: false })
     expect(await client.queue('q').stats({ consistent: true })).toMatchObject({ ready: 21 })
   })
 })

@@ -91,7 +91,7 @@ describe('a message', () => {
   it('on a topic that no queue is bound to is confirmed and dropped', async () => {
     const topic = fresh('nowhere')
     const client = await mesh.client('n1')
-    await client.publish(topic, 'gone')
+    await client.publish(topic, 'gone', { requireQueue: false })
     const queue = fresh('late')
     await declare(client, queue, topic)
     expect(await client.queue(queue).stats({ consistent: true })).toMatchObject({ ready: 0, unsettled: 0 })
@@ -131,7 +131,7 @@ describe('fan-out', () => {
     await declare(client, name, topic)
     await client.publish(topic, 1)
     await client.queue(name).unbind(topic)
-    await client.publish(topic, 2)
+    await client.publish(topic, 2, { requireQueue: false })
     expect(await client.queue(name).stats({ consistent: true })).toMatchObject({ ready: 1, bindings: [] })
   })
 })

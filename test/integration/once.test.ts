@@ -23,11 +23,13 @@ it('A message with a known id is stored once, also if another client publishes i
   await message!.ack()
 })
 
-it('A client that requires queues gets Unroutable for a message that reaches none', async () => {
+it('By default, a client gets Unroutable for a message that reaches none', async () => {
   const mesh = await startInMemory()
-  const client = await mesh.connect({ requireQueue: true })
-  const refused = { code: 'Unroutable', retryable: false, outcome: 'not-applied' }
+  const client = await mesh.connect()
+  const message = expect.stringMatching(/'nobody.listens'.*Subscribe.*broadcast.*requireQueue: false/)
+  const refused = { code: 'Unroutable', message, retryable: false, outcome: 'not-applied' }
   await expect(client.publish('nobody.listens', 1)).rejects.toMatchObject(refused)
+  await expect(client.transaction((tx) => tx.publish('nobody.listens', 1))).rejects.toMatchObject(refused)
   await client.publish('nobody.listens', 1, { requireQueue: false })
   await client.queue('q').declare()
   await client.queue('q').bind('nobody.*')

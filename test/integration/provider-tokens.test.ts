@@ -44,7 +44,7 @@ it('logs in over HTTP, the management API and an adapter, with the permissions o
   const token = provider.token({ groups: 'g'.repeat(8_000) })
   expect(token.length).toBeGreaterThan(10_700)
   for (const login of [`Bearer ${token}`, basic('anybody', token)]) {
-    expect((await http('/publish/billing.notes', login)).status).toBe(200)
+    expect((await http('/publish/billing.notes?requireQueue=false', login)).status).toBe(200)
     expect((await http('/publish/payroll.notes', login)).status).toBe(403)
     expect((await http('/api/queues/%2F/billing.more', login, 'PUT')).ok).toBe(true)
     expect((await http('/api/queues/%2F/payroll.more', login, 'PUT')).ok).toBe(false)
@@ -72,7 +72,7 @@ it("takes the token of a proxy only for the node's own pages and listed ones", a
       (client) => client.close().then(() => true),
       (error) => error.code,
     )
-    return [login, await statusOf('/api/whoami'), await statusOf('/publish/billing.notes', 'POST')]
+    return [login, await statusOf('/api/whoami'), await statusOf('/publish/billing.notes?requireQueue=false', 'POST')]
   }
   expect(await outcomes(LISTED)).toEqual([true, true, true])
   expect(await outcomes(`http://${host}`)).toEqual([true, true, true])

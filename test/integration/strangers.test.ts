@@ -27,7 +27,7 @@ describe('an unauthenticated caller', () => {
     await stranger.opened
     stranger.send(encode({ version: PEER_VERSION, cluster: '€'.repeat(100) }))
     expect((await stranger.ended).closeCode).toBe(1008)
-    await (await mesh.client('n1', { token: 'the-token' })).publish('a', 1)
+    await (await mesh.client('n1', { token: 'the-token' })).publish('a', 1, { requireQueue: false })
   })
 
   it('that sends a hello with a million problems makes the node check only the first one', async () => {

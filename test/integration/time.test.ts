@@ -61,7 +61,7 @@ it('A message that is not consumed in time becomes a dead letter, by its own TTL
   const client = await mesh.connect()
   const offers = client.queue('offers')
   await offers.declare({ ttlMs: 60_000 })
-  const results = await client.publishBatch([{ topic: 'nobody', body: 0, ttlMs: 1 }])
+  const results = await client.publishBatch([{ topic: 'nobody', body: 0, ttlMs: 1, requireQueue: false }])
   expect(results).toMatchObject([{ id: expect.any(String) }])
   await offers.send('short', { ttlMs: 20 })
   await offers.send('long')

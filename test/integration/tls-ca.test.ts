@@ -22,7 +22,7 @@ describe('an intermediate CA', () => {
     const { url } = mesh.node('n1')
     const trust = { tls: { ca: issuing.pem } }
     const client = await mesh.clientOf([url], trust)
-    await expect(client.publish('a', 1)).resolves.toHaveProperty('id')
+    await expect(client.publish('a', 1, { requireQueue: false })).resolves.toHaveProperty('id')
     expect(await fetchAdmin(url, '/readyz', trust)).toMatchObject({ ok: true })
   })
 

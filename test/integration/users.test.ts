@@ -38,7 +38,7 @@ async function ended(client: Client): Promise<void> {
 it('The first user ends anonymous access, and has to be an admin', async () => {
   const anybody = await open('n3', {})
   await expect(anybody.admin.setUser('app', { password: 'x' })).rejects.toMatchObject({ code: 'Precondition' })
-  await anybody.publish('still.open', 1)
+  await anybody.publish('still.open', 1, { requireQueue: false })
   const rights = { admin: true, manage: true, queues: ['#'], publish: ['#'], subscribe: ['#'] }
   await anybody.admin.setUser(ROOT.user, { password: ROOT.password, rights })
   await ended(anybody)
@@ -92,7 +92,7 @@ it('A change of permissions takes effect at once for a connected application', a
   await root.admin.setUser('app', { rights: { publish: ['bills.*'], subscribe: [] } })
   await expect(subscription.closed).rejects.toMatchObject({ code: 'Cancelled' })
   await expect(app.publish('jobs.b', 'unseen')).rejects.toMatchObject({ code: 'Forbidden' })
-  await app.publish('bills.a', 1)
+  await app.publish('bills.a', 1, { requireQueue: false })
 })
 
 it('HTTP accepts a password or a token, and requires the same permissions', async () => {
@@ -105,7 +105,7 @@ it('HTTP accepts a password or a token, and requires the same permissions', asyn
     const options = { method: 'POST', headers: { 'content-type': 'application/json', ...headers }, body }
     return (await fetch(new URL(path, mesh.url('n1').replace('ws', 'http')), options)).status
   }
-  expect(await post('/publish/bills.a', bearer)).toBe(200)
+  expect(await post('/publish/bills.a?requireQueue=false', bearer)).toBe(200)
   expect(await post('/publish/jobs.a', bearer)).toBe(403)
   expect(await post('/cluster/remove', bearer, '{"id":"n1"}')).toBe(403)
   expect(await post('/cluster/remove', basic, '{"id":"unknown"}')).not.toBe(403)
@@ -119,19 +119,19 @@ it('A token is replaced without a gap, and the old one ends with its connections
   await app.close()
   await expect(mesh.client('n3', { token: FIRST })).rejects.toMatchObject({ code: 'Unauthorized' })
   app = next
-  await app.publish('bills.a', 1)
+  await app.publish('bills.a', 1, { requireQueue: false })
 })
 
 it('Users outlive the leader and a restart, and clients come back without a check of their passwords', async () => {
   const leader = mesh.node('n1').status().leader!
   await mesh.stopNode(leader)
   await root.admin.setUser('app', { rights: { publish: ['late.*'] } })
-  await app.publish('late.a', 1)
+  await app.publish('late.a', 1, { requireQueue: false })
   await expect(app.publish('bills.a', 1)).rejects.toMatchObject({ code: 'Forbidden' })
   await mesh.startNode(leader)
   await mesh.ready()
   const again = await open(leader, { token: SECOND })
-  await again.publish('late.a', 1)
+  await again.publish('late.a', 1, { requireQueue: false })
   await expect(again.publish('bills.a', 1)).rejects.toMatchObject({ code: 'Forbidden' })
   await again.close()
   await root.admin.removeUser('app')

@@ -138,7 +138,7 @@ describe('a link stops until a reset', () => {
     const after = await restartAfterCopy(before, copy, directory)
     await append(after, 'at the copied offset', 'next')
     // The log also grows beyond the index that the link has seen.
-    for (let i = 0; i < 20; i++) await after.client.publish('other', i)
+    for (let i = 0; i < 20; i++) await after.client.publish('other', i, { requireQueue: false })
     run(after, b)
     await untilLink(b, { ...stopped('source', 'rolled back'), copied: 1 })
   })

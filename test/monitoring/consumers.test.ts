@@ -62,7 +62,7 @@ it.each<[string, Record<string, number>, Call]>([
   ['SNS Publish', routed, (s) => sns(s, true)],
   ['Redis RPUSH', routed, (s) => s.redis().rpush(s.name, 1)],
   ['Redis XADD', routed, async (s) => s.redis().xadd(await withStream(s), '*', 'n', 1)],
-  ['HTTP publish', unroutable, (s) => s.post('/publish/nowhere')],
+  ['HTTP publish', unroutable, (s) => s.post('/publish/nowhere?requireQueue=false')],
   ['SNS Publish', unroutable, (s) => sns(s, false)],
   ['SDK ack', acknowledged, (s) => sdk(s, 'ack')],
   ['AMQP basic.ack', acknowledged, (s) => amqp(s, 'ack')],

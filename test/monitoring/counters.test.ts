@@ -7,7 +7,7 @@ it('the counters of a node begin at 0 when it starts, and those of the cluster g
   const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const client = await mesh.client('n1')
   await client.queue('jobs').declare()
-  await client.publish('nowhere', 1)
+  await client.publish('nowhere', 1, { requireQueue: false })
   await client.queue('jobs').send('dies')
   const [message] = await client.queue('jobs').receive()
   await message!.reject()

@@ -64,5 +64,5 @@ it.each([
     expect(lines, way).toContainEqual(expect.objectContaining({ message: 'audit', from: setting ? CLIENT : BALANCER }))
   }
   const client = await mesh.clientOf([`${tls ? 'wss' : 'ws'}://${binds[0]}`], { token: 'root', tls: target.tls })
-  await expect(client.publish('a', Buffer.alloc(500_000))).resolves.toHaveProperty('id')
+  await expect(client.publish('a', Buffer.alloc(500_000), { requireQueue: false })).resolves.toHaveProperty('id')
 })

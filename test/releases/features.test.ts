@@ -285,7 +285,7 @@ async function expectUsers(mesh: LoopbackMesh): Promise<void> {
   const ada = await mesh.clientOf(undefined, { user: 'ada', password: 'a long password', logger: false })
   await ada.queue('late').send('allowed')
   const shop = await mesh.clientOf(undefined, { token: 'the-token-of-the-shop', logger: false })
-  await shop.publish('orders.new', 'allowed')
+  await shop.publish('orders.new', 'allowed', { requireQueue: false })
   for (const client of [ada, shop])
     await expect(client.publish('other', 1)).rejects.toMatchObject({ code: 'Forbidden' })
 }

@@ -142,7 +142,12 @@ export class Publisher extends Actor {
     const bytes = this.bodyBytes()
     const options = this.options()
     ledger.published(value, topic, options)
-    const promise = client.publish(topic, { ...value, padding: new Uint8Array(bytes) }, options)
+    // Subscribers come and go, so a topic may have no binding. The ledger knows which queues must get a message.
+    const promise = client.publish(
+      topic,
+      { ...value, padding: new Uint8Array(bytes) },
+      { ...options, requireQueue: false },
+    )
     this.follow(
       this.watch(`publish ${value.n}`, work.publishTimeoutMs, promise),
       ({ id }) => ledger.confirmed(value, id),

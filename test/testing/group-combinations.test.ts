@@ -259,7 +259,7 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     for (const queue of [twin, group, second]) {
       await drain(queue, 'reject')
       // The copies are too far apart in the log for one read.
-      for (let i = 0; i < 2; i++) await client.publish('other', new Uint8Array(600_000))
+      for (let i = 0; i < 2; i++) await client.publish('other', new Uint8Array(600_000), { requireQueue: false })
     }
     await Promise.all(Array.from({ length: others }, () => twin.send('other')))
     await drain(twin, 'reject')

@@ -33,7 +33,7 @@ describe('a stream', () => {
     await orders.declare({ bind: 'orders.#', retention: 'forever' })
     const first = await orders.append('other', { n: 1 }, { key: 'k', headers: { h: 1 } })
     const second = await client.publish('orders.paid', 'two', { requireQueue: true })
-    await client.publish('unbound', 'three')
+    await client.publish('unbound', 'three', { requireQueue: false })
     expect(first).toEqual({ id: expect.any(String), partition: 0, offset: 0 })
     for (const messages of [await readAll(), await readAll()]) {
       expect(messages).toMatchObject([

@@ -197,7 +197,7 @@ describe('settled', () => {
     const done: string[] = []
     const ship = async ({ body }: Message) => {
       await realPause(20)
-      await client.publish('parcels.sent', body)
+      await client.publish('parcels.sent', body, { requireQueue: false })
       done.push(`sent ${body}`)
     }
     const notify = async ({ body }: Message) => {

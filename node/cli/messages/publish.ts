@@ -51,14 +51,7 @@ interface Published {
 }
 
 /** Where the messages go: to a topic, into one queue, or to a topic and into one stream. */
-interface Destination {
-  publish(client: Client, body: unknown, options: PublishOptions): Promise<Confirmation>
-  /**
-   * Returns a hint for the user if no queue or stream gets the messages. `which` is the phrase that the hint uses for
-   * the messages.
-   */
-  hint(client: Client, which: string): Promise<string | undefined>
-}
+type Destination = (client: Client, body: unknown, options: PublishOptions) => Promise<Confirmation>
 
 /**
  * The most bytes of messages that the command publishes without waiting for confirms: enough to fill frames, and little
@@ -83,7 +76,8 @@ export function addPublishCommand(program: Command): void {
     .description('publish a message (or the same one several times)')
     .argument('<topic>', 'such as orders.created')
   addMessageOptions(command, toTopic)
-    .option('--require-queue', 'fail if no queue or stream is bound to the topic')
+    .option('--require-queue', 'fail if no queue or stream is bound to the topic (default)')
+    .option('--no-require-queue', 'succeed and discard the message in that case')
     .addHelpText(
       'after',
       `
@@ -139,27 +133,15 @@ ${aboutMessages}`,
 }
 
 function toTopic(topic: string): Destination {
-  return {
-    publish: (client, body, options) => client.publish(topic, body, options),
-    hint: async (client, which) =>
-      (await isRouted(client, topic))
-        ? undefined
-        : `no queue is bound to '${topic}', so no consumer gets ${which}; bind one first: meshmq queue bind NAME '${topic}'`,
-  }
+  return (client, body, options) => client.publish(topic, body, options)
 }
 
 function toQueue(name: string): Destination {
-  return {
-    publish: (client, body, options) => client.queue(name).send(body, options),
-    hint: async () => undefined,
-  }
+  return (client, body, options) => client.queue(name).send(body, options)
 }
 
 function toStream(name: string, topic: string): Destination {
-  return {
-    publish: (client, body, options) => client.stream(name).append(topic, body, options),
-    hint: async () => undefined,
-  }
+  return (client, body, options) => client.stream(name).append(topic, body, options)
 }
 
 /** Also adds the action that publishes. The command must already have the arguments that name the destination. */
@@ -218,9 +200,7 @@ function addDeliveryOptions(command: Command): void {
 async function publishBody(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
   const content = (await readContent(argument, options)) ?? emptyContent(options)
   await withClient(options, async (client) => {
-    // `hintFor` checks whether any queue or stream gets the messages. It runs alongside the publish, to add no latency.
-    const [result, hint] = await Promise.all([publishMany(client, to, content, options), hintFor(client, to, options)])
-    await printResult(result, hint, options)
+    await printResult(await publishMany(client, to, content, options), options)
   })
 }
 
@@ -241,7 +221,7 @@ async function publishMany(
   let last: Confirmation | undefined
   let published = 0
   const publish = async (number: number) => {
-    const confirmation = await to.publish(client, body, publishOptions(options))
+    const confirmation = await to(client, body, publishOptions(options))
     if (!confirmation.duplicate) published++
     if (number === count) last = confirmation
   }
@@ -258,8 +238,7 @@ async function publishLines(to: Destination, argument: string | undefined, optio
     )
   }
   await withStoppableClient(options, async (client, stop) => {
-    const [result, hint] = await Promise.all([publishEach(client, to, options, stop), hintFor(client, to, options)])
-    await printResult(result, hint, options)
+    await printResult(await publishEach(client, to, options, stop), options)
   })
 }
 
@@ -278,7 +257,7 @@ async function publishEach(
   let last: Confirmation | undefined
   const publish = async (body: unknown) => {
     try {
-      last = await to.publish(client, body, publishOptions(options))
+      last = await to(client, body, publishOptions(options))
       published += 1
     } catch (error) {
       // A publish has failed. Close the input to end the read loop now, since the next line may take long to arrive.
@@ -336,7 +315,7 @@ function publishOptions(options: PublishCommandOptions): PublishOptions {
   return { headers: header, ...Object.fromEntries(given) }
 }
 
-async function printResult(result: Published, hint: string | undefined, { count, lines, json }: PublishCommandOptions) {
+async function printResult(result: Published, { count, lines, json }: PublishCommandOptions) {
   const { published, last } = result
   const { id: lastId, partition, offset, replaced } = last ?? {}
   if (json) return printJson({ published, lastId, partition, offset, replaced })
@@ -344,16 +323,4 @@ async function printResult(result: Published, hint: string | undefined, { count,
   if (count > 1 || lines) await printLine(`published ${published} messages`)
   else if (replaced !== undefined) await printLine(`published ${lastId} in place of ${replaced}`)
   else await printLine(published === 0 ? `published before as ${lastId}${place}` : `published ${lastId}${place}`)
-  if (hint !== undefined && published > 0) printNote(hint)
-}
-
-async function hintFor(client: Client, to: Destination, { count, lines, json }: PublishCommandOptions) {
-  return json ? undefined : to.hint(client, count === 1 && !lines ? 'this message' : 'these messages')
-}
-
-/** A subscriber's private queue counts too. Returns true if the query fails. */
-async function isRouted(client: Client, topic: string): Promise<boolean> {
-  const { Client } = await import('../../../client/client.ts')
-  const answer = Client.sessionOf(client).requests.query('isRouted', { name: topic, consistent: true })
-  return (await answer.catch(() => true)) === true
 }

@@ -53,7 +53,7 @@ function serve(socket: Socket, host: AdapterHost<LineOptions>, onClosed: () => v
       return client
     }
     if (client === undefined) throw new MeshError('Unauthorized', 'log in first')
-    return (await client).publish(first, second)
+    return (await client).publish(first, second, { requireQueue: false })
   }
   const lines: LineSocket = new LineSocket(socket, systemClock, (onLine) => new LineReader(onLine), new LineWriter(), {
     onFrame(line) {

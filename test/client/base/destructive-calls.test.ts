@@ -119,6 +119,6 @@ it('a destructive call can still be the callback of map', async () => {
   await queue.declare()
   for (const pattern of ['a', 'b']) await queue.bind(pattern)
   await Promise.all(['a', 'b'].map(queue.unbind, queue))
-  await client.publish('b', 1)
+  await client.publish('b', 1, { requireQueue: false })
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 0 })
 })

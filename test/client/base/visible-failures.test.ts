@@ -81,7 +81,7 @@ describe('destructured methods', () => {
     const message = await received()
     await client.transaction(({ ack, publish, send }) => {
       ack(message)
-      publish('done', 2)
+      publish('done', 2, { requireQueue: false })
       send('jobs', 3)
     })
     expect(await client.queue('jobs').stats()).toMatchObject({ ready: 1, unsettled: 0 })

@@ -17,7 +17,7 @@ function connecting(
   const clock = new ManualClock()
   clock.rolls.push(0)
   prepare(node, clock)
-  const promise = connectWith(node.openSocket, { servers, logger: false, ...options }, clock)
+  const promise = connectWith(node.openSocket, { servers, logger: false, requireQueue: false, ...options }, clock)
   return { node, clock, outcome: watched(promise) }
 }
 

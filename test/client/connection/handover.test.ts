@@ -393,7 +393,7 @@ describe('a node that stops', () => {
     node.auto.welcome = false
     const connecting = connectWith(
       node.openSocket,
-      { servers: ['ws://a:1', 'ws://b:2', 'ws://c:3'], logger: false },
+      { requireQueue: false, servers: ['ws://a:1', 'ws://b:2', 'ws://c:3'], logger: false },
       clock,
     )
     connecting.catch(() => {})

@@ -24,7 +24,7 @@ async function connected() {
     }
     return { ...socket, send, soon, flush: () => sent.push('flush') }
   }
-  const connecting = connectWith(openSocket, { servers: 'ws://a:1', logger: false }, clock)
+  const connecting = connectWith(openSocket, { servers: 'ws://a:1', logger: false, requireQueue: false }, clock)
   await clock.settle()
   const client = await connecting
   const sendRequests = (count: number) => {

@@ -9,6 +9,7 @@ export interface Scene {
   readonly client: Client
 }
 
+/** The client sends no `requireQueue` unless a test asks for it, so that a plain publish has no attributes. */
 export async function connected(
   options: Partial<ConnectOptions> = {},
   prepare: (node: ScriptedNode, clock: ManualClock) => void = () => {},
@@ -18,7 +19,7 @@ export async function connected(
   prepare(node, clock)
   const connecting = connectWith(
     node.openSocket,
-    { servers: ['ws://a:1', 'ws://b:2'], logger: false, ...options },
+    { servers: ['ws://a:1', 'ws://b:2'], logger: false, requireQueue: false, ...options },
     clock,
   )
   await clock.settle()

@@ -18,14 +18,16 @@ function onMessage(method: 'get' | 'flowOf' | 'remove' | 'promote', state: 'read
       .queue(object)
       .list({ state })
       .catch(() => undefined)
-    await sdk.queue(object)[method](page?.messages[0]?.id ?? (await root.sdk.publish('unbound', 1)).id)
+    await sdk
+      .queue(object)
+      [method](page?.messages[0]?.id ?? (await root.sdk.publish('unbound', 1, { requireQueue: false })).id)
   }
 }
 
 const closed = async (opening: Promise<{ close(): Promise<unknown> }>) => (await opening).close()
 
 export const sdkCalls: Calls = {
-  publish: [[], ({ sdk }, { topic }) => sdk.publish(topic, 1)],
+  publish: [[], ({ sdk }, { topic }) => sdk.publish(topic, 1, { requireQueue: false })],
   broadcast: [[], ({ sdk }, { topic }) => sdk.broadcast(topic, 1)],
   request: [[({ sdk }, { topic }) => sdk.respond(topic, () => 1)], ({ sdk }, { topic }) => sdk.request(topic, 1)],
   subscribe: [[], ({ sdk }, { topic }) => closed(sdk.subscribe(topic, () => {}))],
@@ -149,11 +151,11 @@ async function answered(responding: Promise<Response>): Promise<void> {
 export const httpCalls: Calls = {
   'POST /publish/TOPIC': [
     [],
-    ({ http }, { topic }) => answered(http(`/publish/${topic}`, { method: 'POST', body: '1' })),
+    ({ http }, { topic }) => answered(http(`/publish/${topic}?requireQueue=false`, { method: 'POST', body: '1' })),
   ],
   "POST /publish/TOPIC with a stream's name": [
     [stream],
-    ({ http }, { object }) => answered(http(`/publish/${object}`, { method: 'POST', body: '1' })),
+    ({ http }, { object }) => answered(http(`/publish/${object}?requireQueue=false`, { method: 'POST', body: '1' })),
   ],
   'GET /status': [[], ({ http }) => answered(http('/status'))],
   'GET /metrics': [[], ({ http }) => answered(http('/metrics'))],
