@@ -28,7 +28,6 @@ import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
 import type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
-import { optionalQuery } from './request/optional-query.ts'
 import type { RequestHandler } from './request/reply.ts'
 import type { RequestOptions } from './request/requester.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
@@ -294,32 +293,31 @@ export class Client implements AsyncDisposable {
    * it, so it fires without this client. The same call again changes nothing, and only a changed rule moves the next
    * due time. The id has the form of a queue name.
    *
-   * Rejects with `Validation` for an invalid rule or one that is never due, with `PayloadTooLarge` above 64 KiB, with
-   * `LimitExceeded` beyond 10,000 schedules or 16 MiB of their messages, and with `Unsupported` at the deadline while
-   * the cluster still runs an older release.
+   * Rejects with `Validation` for an invalid rule or one that is never due, with `PayloadTooLarge` above 64 KiB, and
+   * with `LimitExceeded` beyond 10,000 schedules or 16 MiB of their messages.
    */
-  schedule<Given = unknown>(
+  async schedule<Given = unknown>(
     id: string,
     rule: ScheduleRule,
     message: ScheduleMessage<Given> & (undefined extends Given ? unknown : { readonly body: unknown }),
     options?: CallOptions,
   ): Promise<void> {
-    return this.#schedules.set(id, rule, message, this.#session.signalOf('schedule', options, { tolerates: 'all' }))
+    return await this.#schedules.set(id, rule, message, rejectUnknown('schedule', options))
   }
 
   /** Removes a schedule, and resolves with whether it existed. Messages that it has published stay in their queues. */
   async unschedule(id: string, options?: CallOptions): Promise<boolean> {
-    return await this.#schedules.remove(id, this.#session.signalOf('unschedule', options))
+    return await this.#schedules.remove(id, rejectUnknown('unschedule', options))
   }
 
   /** Lists the user's own schedules, or all with the permission `observe`, in the order of their ids. */
-  schedules(options?: CallOptions): Promise<Schedule[]> {
-    return this.#schedules.list(this.#session.signalOf('schedules', options, { tolerates: 'all' }))
+  async schedules(options?: CallOptions): Promise<Schedule[]> {
+    return await this.#schedules.list(rejectUnknown('schedules', options))
   }
 
   /** Returns one schedule with its `message`, or undefined if there is none that the user may see. */
-  getSchedule(id: string, options?: CallOptions): Promise<Schedule | undefined> {
-    return this.#schedules.get(id, this.#session.signalOf('getSchedule', options, { tolerates: 'all' }))
+  async getSchedule(id: string, options?: CallOptions): Promise<Schedule | undefined> {
+    return await this.#schedules.get(id, rejectUnknown('getSchedule', options))
   }
 
   /**
@@ -327,8 +325,8 @@ export class Client implements AsyncDisposable {
    * the cluster publishes a moment later. Rejects with `NotFound` if there is no such schedule, and with `Unroutable`
    * or `QueueFull` if no queue or stream would take the message.
    */
-  runSchedule(id: string, options?: CallOptions): Promise<PubAck> {
-    return this.#schedules.run(id, this.#session.signalOf('runSchedule', options, { tolerates: 'all' }))
+  async runSchedule(id: string, options?: CallOptions): Promise<PubAck> {
+    return await this.#schedules.run(id, rejectUnknown('runSchedule', options))
   }
 
   /**
@@ -336,36 +334,30 @@ export class Client implements AsyncDisposable {
    * message and its state in each, or what is known of a message that no queue has. For a message that is gone this may
    * take a while, since the cluster then scans everything that it has stored since the publisher connected.
    *
-   * Rejects with `Validation` for a malformed id or one of another cluster, and with `Unsupported` at the deadline
-   * while the cluster still runs release 0.1.0.
+   * Rejects with `Validation` for a malformed id or one of another cluster.
    */
-  find(id: string, options?: CallOptions): Promise<MessageWhereabouts> {
-    return findMessage(
-      id,
-      this.#session.signalOf('find', options, { tolerates: 'all' }),
-      this.#session,
-      this.#settings.publishTimeoutMs,
-    )
+  async find(id: string, options?: CallOptions): Promise<MessageWhereabouts> {
+    return await findMessage(id, rejectUnknown('find', options), this.#session)
   }
 
   /**
    * Counts the dead letters in all queues that the user may see, by dead-letter queue, origin and reason. It takes one
-   * query for each queue with ready messages. Rejects with `Unsupported` like `find`.
+   * query for each queue with ready messages.
    */
-  deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
-    const signal = this.#session.signalOf('deadLetterCounts', options, { tolerates: 'all' })
-    return countDeadLetters(this.#session, this.#settings.publishTimeoutMs, { signal })
+  async deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
+    const signal = rejectUnknown('deadLetterCounts', options)
+    return await countDeadLetters(this.#session, { signal })
   }
 
   /**
    * Returns the quotas of this client's user, and the queues and streams that hold its messages. Naming another `user`
-   * needs the permission `observe`. Rejects with `NotFound` if there is no such user, with `Validation` if the client
-   * has no user and names none, and with `Unsupported` if the node is of an older release.
+   * needs the permission `observe`. Rejects with `NotFound` if there is no such user, and with `Validation` if the
+   * client has no user and names none.
    */
   async usage(options?: UsageOptions): Promise<UserUsage> {
     rejectUnknown('usage', options, ['user', 'signal'])
     const query = { consistent: true, ...(options?.user !== undefined && { name: checkText('user', options.user) }) }
-    return await optionalQuery(this.#session.requests, 'usage', query, options?.signal)
+    return await this.#session.requests.query('usage', query, { signal: options?.signal })
   }
 
   /**
@@ -402,11 +394,7 @@ export class Client implements AsyncDisposable {
     handler: RequestHandler<Ask, Exactly<Answer>>,
     options?: CallOptions,
   ): Promise<Subscription> {
-    const responding = this.#respond(
-      pattern,
-      handler as Handler,
-      this.#session.signalOf('respond', options, { tolerates: 'all' }),
-    )
+    const responding = this.#respond(pattern, handler as Handler, options)
     return this.#session.allowUnawaited('respond', responding, true)
   }
 
@@ -531,7 +519,8 @@ export class Client implements AsyncDisposable {
     return this.close()
   }
 
-  async #respond(pattern: string | Topic, handler: Handler, signal: AbortSignal | undefined): Promise<Subscription> {
+  async #respond(pattern: string | Topic, handler: Handler, options: CallOptions | undefined): Promise<Subscription> {
+    const signal = rejectUnknown('respond', options)
     this.#session.checkOpen()
     return this.#session.responders.respond(partsOf(pattern), handler, signal)
   }

@@ -180,15 +180,15 @@ function stopwatch(): () => number {
 
 /**
  * Returns the attributes for an operation's metrics. OpenTelemetry's conventions define the attribute
- * `messaging.consumer.group.name` only for consumers. It is set for `send` too, because dashboards that were built for
- * release 0.2.0 filter by it.
+ * `messaging.consumer.group.name` only for consumers.
  */
 function measuredBy(operation: string, type: 'send' | 'process', queue: string | undefined): Attributes {
   return {
     'messaging.system': 'meshmq',
     'messaging.operation.name': operation,
     'messaging.operation.type': type,
-    ...(queue !== undefined && { 'messaging.destination.name': queue, 'messaging.consumer.group.name': queue }),
+    ...(queue !== undefined && { 'messaging.destination.name': queue }),
+    ...(queue !== undefined && type === 'process' && { 'messaging.consumer.group.name': queue }),
   }
 }
 

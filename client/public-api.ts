@@ -21,9 +21,44 @@ export type {
   UserInfo,
 } from '../wire/frames/queries.ts'
 export type { Headers } from '../wire/message/message.ts'
+export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
+export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'
 export type { ExchangeKind, ExchangeSettings, ExchangeSource, ExchangeTarget } from '../wire/model/exchange.ts'
+export type { LinkProblem, LinkStats } from '../wire/model/links/link.ts'
+export type {
+  BucketCheck,
+  BucketFault,
+  BucketMember,
+  BucketStatus,
+  BucketUsage,
+  MissingObjects,
+} from '../wire/model/management/bucket.ts'
+export type { BullmqCounts, BullmqFailure, BullmqQueue, BullmqQueuePage } from '../wire/model/management/bullmq.ts'
 export type { ClusterMember, ClusterStatus } from '../wire/model/management/cluster-status.ts'
+export type {
+  GroupDelivery,
+  GroupDetails,
+  GroupKind,
+  GroupMember,
+  GroupPage,
+  GroupPartition,
+  GroupSummary,
+} from '../wire/model/management/groups.ts'
+export type { RedisKeyTotals, RedisScriptCost, RedisUsage } from '../wire/model/management/keyspace.ts'
 export type { NodeResources } from '../wire/model/management/member.ts'
+export type { MemoryLevel, MemoryShare, MemoryStatus } from '../wire/model/management/memory.ts'
+export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
+export type {
+  FailingQueue,
+  FailingSchedule,
+  FailingScript,
+  NearLimit,
+  ProblemList,
+  Problems,
+  QueueWithDeadLetters,
+  StalledQueue,
+} from '../wire/model/management/problems.ts'
+export type { RedisElement, RedisKey, RedisKeyContent, RedisKeyPage } from '../wire/model/management/redis-keys.ts'
 export type { AccessKey } from '../wire/model/permissions/credentials.ts'
 export type {
   DeniedPatterns,
@@ -58,7 +93,10 @@ export type { QueueFigures, QueueStats, RedriveStats } from '../wire/model/queue
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UsageLocation, UserQuotas, UserUsage } from '../wire/model/quotas.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
+export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { Admin, ConsumerGroupsOptions } from './admin/admin.ts'
+export type { BackupOptions } from './admin/backup.ts'
+export type { CheckBucketOptions, SetBucketOptions } from './admin/bucket.ts'
 export type {
   DefinitionChange,
   DefinitionKind,
@@ -70,6 +108,7 @@ export type {
   ImportOptions,
 } from './admin/definitions.ts'
 export type { Exchange, RouteOptions } from './admin/exchanges.ts'
+export type { GroupName, GroupPageOptions } from './admin/groups.ts'
 export type {
   ConnectionOrder,
   ConnectionPageOptions,
@@ -78,7 +117,10 @@ export type {
   QueueOrder,
   QueuePageOptions,
 } from './admin/listings.ts'
+export type { ProblemsOptions } from './admin/problems.ts'
+export type { BullmqQueuesOptions, RedisKeyOptions, RedisKeysOptions } from './admin/redis.ts'
 export type { UserChanges } from './admin/users.ts'
+export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
 export type { CallOptions } from './base/abort.ts'
 export type { Connectable, ConnectOptions, PartialConnectOptions } from './base/connect-options.ts'
 export type { Logger } from './base/logger.ts'
@@ -87,6 +129,7 @@ export type { ClientTlsOptions } from './base/tls-options.ts'
 export type { Client, ClientCloseOptions, DrainOptions, DrainReport, UsageOptions } from './client.ts'
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
+export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
 export type { DeadLetter } from './message/dead-letter.ts'
 export type { ChildOutcome, FlowStatus } from './message/flow-reads.ts'
 export type { Body, FlowMessage, JobMessage, Message } from './message/message.ts'
@@ -100,8 +143,10 @@ export {
 } from './message/settlement.ts'
 export { type BodyFor, type Exactly, type Topic, topic } from './message/topic.ts'
 export type { BatchMessage, BatchResult, PublishBatchOptions, SendBatchMessage } from './publish/batch.ts'
-export type { PubAck } from './publish/pending-items.ts'
-export type { MessageOptions, PublishOptions } from './publish/publish-options.ts'
+export type { AppendAck, PubAck } from './publish/pending-items.ts'
+export type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
+export type { AppendOptions, MessageOptions, PublishOptions } from './publish/publish-options.ts'
+export type { SetOptions } from './publish/stream-writes.ts'
 export type { LocatedDeadLetterCount } from './queue/dead-letter-counts.ts'
 export type { MessageCopy, MessageWhereabouts } from './queue/find.ts'
 export type { CheckedFlowJob, FlowAck, FlowJob } from './queue/flow.ts'
@@ -115,10 +160,19 @@ export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
 export type { ResumedFlow } from './queue/resume-flow.ts'
 export type { MessageSelector, RemoveOptions, SingleMessageOptions } from './queue/single-messages.ts'
 export type { JobStatus } from './queue/status.ts'
+export type { Transaction } from './queue/transaction.ts'
 export type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
 export type { RequestOptions } from './request/requester.ts'
 export type { CronRule, IntervalRule, Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
+export type { StreamOptions } from './stream/declaration.ts'
+export type { Group, GroupLag, GroupOptions, SeekOptions, SeekResult } from './stream/group.ts'
+export type { ReadFrom, ReadOptions, StreamGap } from './stream/read-options.ts'
+export type { StreamReader } from './stream/reader.ts'
+export type { Retention, StreamStats } from './stream/stats.ts'
+export type { Store, StoreChange, StoreEntry, StoreOptions, StoreStats } from './stream/store.ts'
+export type { Stream } from './stream/stream.ts'
+export type { StreamMessage } from './stream/stream-message.ts'
 export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
 export type {
   CloseOptions,
@@ -138,70 +192,3 @@ export type {
 } from './tracing/telemetry.ts'
 export type { Trace } from './tracing/trace-context.ts'
 export type { ClientClock, ClientSocket, ClientSocketHandlers, OpenClientSocket }
-
-// Release 0.1.0 exported the following types under these names. Applications with a custom clock or socket use them.
-
-/** @deprecated Import `ClientClock`. */
-export type Clock = ClientClock
-/** @deprecated Import `ClientSocket`. */
-export type Socket = ClientSocket
-/** @deprecated Import `ClientSocketHandlers`. */
-export type SocketHandlers = ClientSocketHandlers
-/** @deprecated Import `OpenClientSocket`. */
-export type OpenSocket = OpenClientSocket
-export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
-export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'
-export type { LinkProblem, LinkStats } from '../wire/model/links/link.ts'
-export type {
-  BucketCheck,
-  BucketFault,
-  BucketMember,
-  BucketStatus,
-  BucketUsage,
-  MissingObjects,
-} from '../wire/model/management/bucket.ts'
-export type { BullmqCounts, BullmqFailure, BullmqQueue, BullmqQueuePage } from '../wire/model/management/bullmq.ts'
-export type {
-  GroupDelivery,
-  GroupDetails,
-  GroupKind,
-  GroupMember,
-  GroupPage,
-  GroupPartition,
-  GroupSummary,
-} from '../wire/model/management/groups.ts'
-export type { RedisKeyTotals, RedisScriptCost, RedisUsage } from '../wire/model/management/keyspace.ts'
-export type { MemoryLevel, MemoryShare, MemoryStatus } from '../wire/model/management/memory.ts'
-export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
-export type {
-  FailingQueue,
-  FailingSchedule,
-  FailingScript,
-  NearLimit,
-  ProblemList,
-  Problems,
-  QueueWithDeadLetters,
-  StalledQueue,
-} from '../wire/model/management/problems.ts'
-export type { RedisElement, RedisKey, RedisKeyContent, RedisKeyPage } from '../wire/model/management/redis-keys.ts'
-export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
-export type { BackupOptions } from './admin/backup.ts'
-export type { CheckBucketOptions, SetBucketOptions } from './admin/bucket.ts'
-export type { GroupName, GroupPageOptions } from './admin/groups.ts'
-export type { ProblemsOptions } from './admin/problems.ts'
-export type { BullmqQueuesOptions, RedisKeyOptions, RedisKeysOptions } from './admin/redis.ts'
-export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
-export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
-export type { AppendAck } from './publish/pending-items.ts'
-export type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
-export type { AppendOptions } from './publish/publish-options.ts'
-export type { SetOptions } from './publish/stream-writes.ts'
-export type { Transaction } from './queue/transaction.ts'
-export type { StreamOptions } from './stream/declaration.ts'
-export type { Group, GroupLag, GroupOptions, SeekOptions, SeekResult } from './stream/group.ts'
-export type { ReadFrom, ReadOptions, StreamGap } from './stream/read-options.ts'
-export type { StreamReader } from './stream/reader.ts'
-export type { Retention, StreamStats } from './stream/stats.ts'
-export type { Store, StoreChange, StoreEntry, StoreOptions, StoreStats } from './stream/store.ts'
-export type { Stream } from './stream/stream.ts'
-export type { StreamMessage } from './stream/stream-message.ts'

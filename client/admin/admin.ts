@@ -3,7 +3,6 @@
  * this folder.
  */
 
-import { featureVersions } from '../../wire/features.ts'
 import type { ConnectionPage, QueueOverride, QueuePage, TopicRoute, UserInfo } from '../../wire/frames/queries.ts'
 import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
@@ -24,11 +23,10 @@ import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag, wholeNumber } from '../base/option-values.ts'
-import { defined, type OptionRules, rejectUnknown } from '../base/options.ts'
+import { defined, rejectUnknown } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { readAllPages } from '../request/all-pages.ts'
-import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import type { SeekOptions, SeekResult } from '../stream/group.ts'
 import type { ReadFrom } from '../stream/read-options.ts'
@@ -96,8 +94,8 @@ export class Admin {
 
   /** Lists the stats of all queues that the user may see. To filter or sort very many queues, use `queuePage`. */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
-    const signal = this.#session.signalOf('queues', options, { known: STATS_OPTIONS, tolerates: 'values' })
-    const consistent = options?.consistent ?? false
+    const signal = rejectUnknown('queues', options, STATS_OPTIONS)
+    const consistent = flag('consistent', options?.consistent, false)
     return await readAllPages((after) => this.#session.requests.query('queues', { after, consistent }, { signal }))
   }
 
@@ -107,17 +105,14 @@ export class Admin {
    * very many queues.
    */
   async queuePage(options?: QueuePageOptions): Promise<QueuePage> {
-    return await optionalQuery(this.#session.requests, 'queuePage', readQueuePageOptions(options), options?.signal)
+    return await this.#session.requests.query('queuePage', readQueuePageOptions(options), { signal: options?.signal })
   }
 
   /** Returns one page of the list of clients that are connected to any node of the cluster. */
   async connections(options?: ConnectionPageOptions): Promise<ConnectionPage> {
-    return await optionalQuery(
-      this.#session.requests,
-      'connections',
-      readConnectionPageOptions(options),
-      options?.signal,
-    )
+    return await this.#session.requests.query('connections', readConnectionPageOptions(options), {
+      signal: options?.signal,
+    })
   }
 
   /**
@@ -127,22 +122,16 @@ export class Admin {
    */
   async closeConnection(session: number, options?: CallOptions): Promise<void> {
     const name = String(wholeNumber('session', session, 0, Number.MAX_SAFE_INTEGER))
-    await optionalQuery(
-      this.#session.requests,
+    await this.#session.requests.query(
       'closeConnection',
       { name, consistent: true },
-      this.#session.signalOf('closeConnection', options),
+      { signal: rejectUnknown('closeConnection', options) },
     )
   }
 
   /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
   async nodes(options?: CallOptions): Promise<NodeResources[]> {
-    return await optionalQuery(
-      this.#session.requests,
-      'nodes',
-      {},
-      this.#session.signalOf('nodes', options, { tolerates: 'all' }),
-    )
+    return await this.#session.requests.query('nodes', {}, { signal: rejectUnknown('nodes', options) })
   }
 
   /**
@@ -151,14 +140,10 @@ export class Admin {
    * history, so a node that has just started has few points.
    */
   async history(options?: HistoryOptions): Promise<HistoryPoint[]> {
-    const signal = this.#session.signalOf('history', options, { known: ['queue', 'signal'], tolerates: 'all' })
+    const signal = rejectUnknown('history', options, ['queue', 'signal'])
     const name = options?.queue
-    if (name !== undefined) {
-      checkQueueName(name)
-      // Wait for support, because an older node would ignore the name and return the whole cluster's history.
-      await this.#untilInForce(featureVersions.queueHistory, 'history of single queues', signal)
-    }
-    const rows = await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)
+    if (name !== undefined) checkQueueName(name)
+    const rows = await this.#session.requests.query('history', defined({ name }), { signal })
     return rows.map(historyPoint)
   }
 
@@ -183,12 +168,12 @@ export class Admin {
 
   /** Lists the overrides of `setQueues`, in the order in which they were set. */
   queueOverrides(options?: CallOptions): Promise<QueueOverride[]> {
-    return listQueueOverrides(this.#session, this.#settings, options)
+    return listQueueOverrides(this.#session, options)
   }
 
   /** Lists RabbitMQ's policies and operator policies. Requires `observe`, or `policymaker` for one's own virtual hosts. */
   policies(options?: CallOptions): Promise<ListedPolicy[]> {
-    return listPolicies(this.#session, this.#settings, options)
+    return listPolicies(this.#session, options)
   }
 
   /**
@@ -213,13 +198,12 @@ export class Admin {
   async route(topic: string | Topic, options?: RouteOptions): Promise<TopicRoute> {
     const query = readRoute(partsOf(topic).name, options)
     const signal = options?.signal
-    await this.#untilInForce(featureVersions.route, "'route'", signal)
     return await this.#session.requests.query('route', query, { signal })
   }
 
   /** Lists the links into this cluster by name. Needs `observe`, or the permission to read the store `meshmq.links`. */
   async links(options?: CallOptions): Promise<LinkStats[]> {
-    return await this.#linkRecords('links', options, { tolerates: 'all' }).list(this.#session.clock.wallMs())
+    return await this.#linkRecords('links', options).list(this.#session.clock.wallMs())
   }
 
   /**
@@ -235,11 +219,8 @@ export class Admin {
     await this.#linkRecords('removeLink', options).change(name, (record) => ({ ...record, isRemoved: true }))
   }
 
-  #linkRecords(call: string, options: CallOptions | undefined, rules?: OptionRules): LinkRecords {
-    return new LinkRecords(
-      new Store(LINKS_STORE, this.#session, this.#settings),
-      this.#session.signalOf(call, options, rules),
-    )
+  #linkRecords(call: string, options: CallOptions | undefined): LinkRecords {
+    return new LinkRecords(new Store(LINKS_STORE, this.#session, this.#settings), rejectUnknown(call, options))
   }
 
   /** Lists the streams that the user may see, in the order of their names. */
@@ -248,7 +229,7 @@ export class Admin {
     const query = { consistent: flag('consistent', options.consistent, false) }
     const streams = await untilCounted(this.#session, this.#settings, (countWaitMs) =>
       readAllPages((after) =>
-        optionalQuery(this.#session.requests, 'streams', { ...query, after, countWaitMs }, options.signal),
+        this.#session.requests.query('streams', { ...query, after, countWaitMs }, { signal: options.signal }),
       ),
     )
     return streams.map(streamStatsOf)
@@ -264,7 +245,7 @@ export class Admin {
     if (name !== undefined) checkStreamName(name)
     const query = { consistent: flag('consistent', options.consistent, false), ...defined({ name }) }
     const groups = await readAllPages((after) =>
-      optionalQuery(this.#session.requests, 'consumerGroups', { ...query, after }, signal),
+      this.#session.requests.query('consumerGroups', { ...query, after }, { signal }),
     )
     return groups.flat()
   }
@@ -297,15 +278,15 @@ export class Admin {
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
-    const signal = this.#session.signalOf('exchanges', options, { tolerates: 'all' })
+    const signal = rejectUnknown('exchanges', options)
     return await readAllPages((after) =>
-      optionalQuery(this.#session.requests, 'exchanges', { after, consistent: true }, signal),
+      this.#session.requests.query('exchanges', { after, consistent: true }, { signal }),
     )
   }
 
   /** Lists the limits that operators can set, with their present use. Requires the permission `observe`. */
   limits(options?: CallOptions): Promise<LimitUsage[]> {
-    return listLimits(this.#session, this.#settings, options)
+    return listLimits(this.#session, options)
   }
 
   /**
@@ -339,8 +320,8 @@ export class Admin {
    * permission `observe` gets only its own keys and scripts.
    */
   async redisUsage(options?: CallOptions): Promise<RedisUsage> {
-    const signal = this.#session.signalOf('redisUsage', options)
-    return await optionalQuery(this.#session.requests, 'redisUsage', { consistent: true }, signal)
+    const signal = rejectUnknown('redisUsage', options)
+    return await this.#session.requests.query('redisUsage', { consistent: true }, { signal })
   }
 
   /** Lists one page of the Redis keys for which the user has the permission `read`. */
@@ -370,10 +351,14 @@ export class Admin {
    * Requires the permission `admin`.
    */
   async setResidentPrefixes(prefixes: readonly string[] | null, options?: CallOptions): Promise<void> {
-    const signal = this.#session.signalOf('setResidentPrefixes', options)
+    const signal = rejectUnknown('setResidentPrefixes', options)
     rejectProblem(residentPrefixesProblem(prefixes))
-    const leftMs = await this.#untilInForce(featureVersions.keyspace, 'in-memory prefixes', signal)
-    await this.#session.publisher.command({ type: 'setResidentPrefixes', prefixes }, leftMs, undefined, signal)
+    await this.#session.publisher.command(
+      { type: 'setResidentPrefixes', prefixes },
+      this.#settings.publishTimeoutMs,
+      undefined,
+      signal,
+    )
   }
 
   /**
@@ -408,9 +393,7 @@ export class Admin {
 
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */
   async virtualHosts(options?: CallOptions): Promise<VirtualHost[]> {
-    return await new VirtualHosts(this.#session, this.#settings).list(
-      this.#session.signalOf('virtualHosts', options, { tolerates: 'all' }),
-    )
+    return await new VirtualHosts(this.#session, this.#settings).list(rejectUnknown('virtualHosts', options))
   }
 
   /**
@@ -440,7 +423,7 @@ export class Admin {
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
   backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-    return readBackup(this.#session, this.#settings, options)
+    return readBackup(this.#session, options)
   }
 
   /**
@@ -453,7 +436,7 @@ export class Admin {
 
   /** Lists all users, without their secrets. Requires the permission `admin`. */
   users(options?: CallOptions): Promise<UserInfo[]> {
-    return listUsers(this.#session, this.#settings, options)
+    return listUsers(this.#session, options)
   }
 
   /**
@@ -474,7 +457,7 @@ export class Admin {
    * node does not have the option `accessKeySecret`.
    */
   generateAccessKey(options?: CallOptions): Promise<AccessKey> {
-    return generateAccessKey(this.#session, this.#settings, options)
+    return generateAccessKey(this.#session, options)
   }
 
   /** Removes the user, and closes the user's connections. Requires the permission `admin`. */
@@ -488,7 +471,7 @@ export class Admin {
    * `importDefinitions`.
    */
   exportDefinitions(options?: ExportOptions): Promise<Definitions> {
-    return runExport(this.#session, this.#settings, options)
+    return runExport(this.#session, options)
   }
 
   /**
@@ -513,18 +496,7 @@ export class Admin {
    * Returns the cluster's status from the view of the connected node. A user without the permission `observe` gets only
    * `node`, `version`, `machine` and `permissions`.
    */
-  cluster(): Promise<ClusterStatus>
-  /** Returns the cluster's status like `cluster()`, and accepts a `signal` that aborts the call. */
-  cluster(options: CallOptions): Promise<ClusterStatus>
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
-    return await this.#session.requests.query(
-      'cluster',
-      {},
-      { signal: this.#session.signalOf('cluster', options, { tolerates: 'all' }) },
-    )
-  }
-
-  #untilInForce(version: number, feature: string, signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(version, feature, this.#settings.publishTimeoutMs, signal)
+    return await this.#session.requests.query('cluster', {}, { signal: rejectUnknown('cluster', options) })
   }
 }

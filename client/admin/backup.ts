@@ -1,11 +1,11 @@
 /** Reads a backup from a running cluster, and records its time. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { BackupCursor, BackupPart, QueryRequest } from '../../wire/frames/queries.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { Session } from '../session.ts'
 
@@ -20,18 +20,10 @@ export interface BackupOptions extends CallOptions {
   readonly acceptLoss?: boolean | undefined
 }
 
-export async function* readBackup(
-  session: Session,
-  settings: Settings,
-  options?: BackupOptions,
-): AsyncGenerator<Uint8Array, void> {
-  const signal = session.signalOf('backup', options, {
-    known: ['refer', 'acceptLoss', 'signal'],
-    tolerates: 'all',
-  })
+export async function* readBackup(session: Session, options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
+  const signal = rejectUnknown('backup', options, ['refer', 'acceptLoss', 'signal'])
   const refer = flag('refer', options?.refer, false)
   const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
-  await session.machineVersion.until(featureVersions.backups, "'backup'", settings.publishTimeoutMs, signal)
   let cursor: BackupCursor | undefined
   do {
     const query = {
@@ -47,14 +39,8 @@ export async function* readBackup(
 }
 
 export async function recordBackup(session: Session, settings: Settings, options?: CallOptions): Promise<void> {
-  const signal = session.signalOf('recordBackup', options)
-  const leftMs = await session.machineVersion.until(
-    featureVersions.backupTimes,
-    "'recordBackup'",
-    settings.publishTimeoutMs,
-    signal,
-  )
-  await session.publisher.command({ type: 'recordBackup' }, leftMs, undefined, signal)
+  const signal = rejectUnknown('recordBackup', options)
+  await session.publisher.command({ type: 'recordBackup' }, settings.publishTimeoutMs, undefined, signal)
 }
 
 /** The query is idempotent, so it is retried if a slow disk causes a timeout. */

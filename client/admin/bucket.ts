@@ -2,7 +2,6 @@
 
 import { nanoid } from 'nanoid'
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import {
   type BucketCheck,
   type BucketStatus,
@@ -15,7 +14,7 @@ import { rejectProblem } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
-import { defined } from '../base/options.ts'
+import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** The maximum length of an object key in S3. */
@@ -58,10 +57,7 @@ export class BucketCalls {
   }
 
   async set(url: string, options: SetBucketOptions = {}): Promise<void> {
-    const signal = this.#session.signalOf('setBucket', options, {
-      known: ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal'],
-      tolerates: 'values',
-    })
+    const signal = rejectUnknown('setBucket', options, ['deleteAfterMs', 'acceptMissing', 'onMissing', 'signal'])
     const { deleteAfterMs, onMissing } = options
     rejectProblem(bucketProblem(url, deleteAfterMs))
     if (onMissing !== undefined && typeof onMissing !== 'function')
@@ -85,16 +81,12 @@ export class BucketCalls {
   }
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
-    const signal = this.#session.signalOf('bucket', options, { tolerates: 'all' })
-    await this.#untilSupported(signal)
+    const signal = rejectUnknown('bucket', options)
     return (await this.#session.requests.query('bucket', { consistent: true }, { signal })) ?? undefined
   }
 
   async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
-    const signal = this.#session.signalOf('checkBucket', options, {
-      known: ['deleteOrphans', 'full', 'signal'],
-      tolerates: 'values',
-    })
+    const signal = rejectUnknown('checkBucket', options, ['deleteOrphans', 'full', 'signal'])
     const [deleteOrphans, full] = [
       flag('deleteOrphans', options.deleteOrphans, false),
       flag('full', options.full, false),
@@ -105,13 +97,12 @@ export class BucketCalls {
   async acceptLoss(key: string, options: CallOptions | undefined): Promise<void> {
     if (typeof key !== 'string' || key.length > KEY_CHARS_MAX)
       throw new MeshError('Validation', `the key of an object must be a string of up to ${KEY_CHARS_MAX} characters`)
-    const signal = this.#session.signalOf('acceptObjectLoss', options)
+    const signal = rejectUnknown('acceptObjectLoss', options)
     await this.#run({ kind: 'confirmLoss', key }, signal)
     await this.#session.publisher.command({ type: 'acceptObjectLoss', key }, this.#timeoutMs, undefined, signal)
   }
 
   async #run(task: BucketTask, signal: AbortSignal | undefined): Promise<unknown> {
-    await this.#untilSupported(signal)
     const name = nanoid()
     for (let consistent = true; ; consistent = false) {
       const { isDone, result } = await this.#session.requests.query(
@@ -121,9 +112,5 @@ export class BucketCalls {
       )
       if (isDone) return result
     }
-  }
-
-  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(featureVersions.bucket, 'a bucket', this.#timeoutMs, signal)
   }
 }

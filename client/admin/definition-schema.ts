@@ -30,7 +30,7 @@ import { trustProblem } from '../../wire/model/trust.ts'
 import { ROOT_HOST } from '../../wire/model/virtual-host.ts'
 import { closestName } from '../../wire/suggest.ts'
 import { defined } from '../base/options.ts'
-import { checkSetting } from '../queue/settings-diff.ts'
+import { checkSetting } from '../queue/setting-checks.ts'
 import { type Definitions, streamCommandOf } from './definitions.ts'
 import { checkVirtualHost } from './virtual-hosts.ts'
 

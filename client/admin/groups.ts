@@ -20,7 +20,6 @@ import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
-import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 import { Group, resolveStart, type SeekOptions, type SeekResult } from '../stream/group.ts'
 import type { ReadFrom } from '../stream/read-options.ts'
@@ -57,7 +56,7 @@ export class Groups {
   async page({ stream: name, ...options }: GroupPageOptions = {}): Promise<GroupPage> {
     if (name !== undefined) checkStreamName(name)
     const query = { ...readPageOptions('groups', options, GROUP_ORDERS), ...defined({ name }) }
-    return await optionalQuery(this.#session.requests, 'groupPage', query, options.signal)
+    return await this.#session.requests.query('groupPage', query, { signal: options.signal })
   }
 
   async details(name: GroupName, options: StatsOptions = {}): Promise<GroupDetails> {
@@ -75,11 +74,11 @@ export class Groups {
   async seek(name: GroupName, to: ReadFrom, options: SeekOptions = {}): Promise<SeekResult> {
     rejectUnknown('seekGroup', options, ['dryRun', 'signal'])
     const [query, dryRun, { signal }] = [queryOf(name), flag('dryRun', options.dryRun, false), options]
-    const kind = name.kind ?? (await this.#kindOf(name, signal))
+    const kind = name.kind ?? (await this.#describe(name, true, signal)).kind
     if (kind === 'sdk') return await this.#handleOf(name).seek(to, options)
     const { requests, publisher } = this.#session
     const planFor = async (seek: GroupStart) =>
-      await optionalQuery(requests, 'seekPlan', { ...query, kind, seek, consistent: true }, signal)
+      await requests.query('seekPlan', { ...query, kind, seek, consistent: true }, { signal })
     const calls = new StreamCalls(name.stream, this.#session, this.#settings)
     const plan = await planFor(await resolveStart(calls, this.#session, to, signal))
     const result = { before: plan.before, after: plan.after }
@@ -97,19 +96,9 @@ export class Groups {
     return result
   }
 
-  async #kindOf(name: GroupName, signal: AbortSignal | undefined): Promise<GroupKind> {
-    try {
-      return (await this.#describe(name, true, signal)).kind
-    } catch (error) {
-      // An older node cannot report a group's kind. Assume an SDK group, since such a node can seek those.
-      if ((error as MeshError).code === 'Unsupported') return 'sdk'
-      throw error
-    }
-  }
-
   async #describe(name: GroupName, consistent: boolean, signal: AbortSignal | undefined): Promise<GroupDetails> {
     const query = { ...queryOf(name), consistent }
-    return await optionalQuery(this.#session.requests, 'group', query, signal)
+    return await this.#session.requests.query('group', query, { signal })
   }
 
   #handleOf({ stream, group }: GroupName): Group {

@@ -5,20 +5,17 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { type ControlCommand, isRemoval } from '../../wire/frames/control.ts'
 import type { DryRunResult, QueryRequest } from '../../wire/frames/queries.ts'
 import { defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
-import { WRAPPED_PASSWORD_HASH } from '../../wire/model/permissions/credentials.ts'
 import { permissionProblem } from '../../wire/model/permissions/validation.ts'
 import { listedPolicyOf } from '../../wire/model/policies/policy.ts'
 import { amqpDefaultsOf } from '../../wire/model/protocol-defaults.ts'
-import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { defined } from '../base/options.ts'
-import { optionalQuery } from '../request/optional-query.ts'
+import { untilSettingsApply } from '../queue/setting-checks.ts'
 import type { Session } from '../session.ts'
 import { type Plan, planImport } from './definition-plan.ts'
 import type { Row } from './definition-rows.ts'
@@ -29,7 +26,7 @@ import {
   readCluster,
   streamCommandOf,
 } from './definitions.ts'
-import { preventLockout, untilLimitsApply } from './users.ts'
+import { preventLockout } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
 type User = NonNullable<Definitions['users']>[number]
@@ -96,16 +93,15 @@ async function prepare(
 ) {
   const badPattern = permissionProblem('queues', prune)
   if (badPattern !== undefined) throw new MeshError('Validation', badPattern.replace("the right 'queues'", 'prune'))
-  if (prune.length > 0)
-    await session.machineVersion.until(featureVersions.pruning, 'pruning', settings.publishTimeoutMs, signal)
   const first = given.users?.find(isAdmin) ?? given.users?.[0]
   if (first !== undefined) await preventLockout(session, withTrustMap(first), signal)
-  await untilSupported(given, session, settings, signal)
+  const names = [...(given.queues ?? []), ...(given.settings ?? [])].flatMap((each) => Object.keys(each.settings ?? {}))
+  await untilSettingsApply(session, [...new Set(names)], settings.publishTimeoutMs, signal)
   await checkCronRules(given, session, signal)
-  const dryRunQuery: DryRunQuery = (query) => optionalQuery(session.requests, 'dryRun', query, signal)
-  // A plain import does without a dry run or a plan if the node is too old for it, or if the user lacks the permission.
+  const dryRunQuery: DryRunQuery = (query) => session.requests.query('dryRun', query, { signal })
+  // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
-    if (!isNeeded && error instanceof MeshError && ['Unsupported', 'Forbidden'].includes(error.code)) return undefined
+    if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined
     throw error
   }
   const cluster = isExact || onPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
@@ -237,50 +233,6 @@ function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generato
     bytes += bytesOf(each)
   }
   if (group.length > 0) yield group
-}
-
-async function untilSupported(
-  {
-    virtualHosts = [],
-    virtualHostMetadata = [],
-    queues = [],
-    streams = [],
-    exchanges = [],
-    settings: overrides = [],
-    policies = [],
-    users = [],
-    schedules = [],
-    limits,
-    residentPrefixes,
-    protected: patterns = [],
-  }: Definitions,
-  session: Session,
-  settings: Settings,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const until = (version: number, feature: string) =>
-    session.machineVersion.until(version, feature, settings.publishTimeoutMs, signal)
-  for (const name of new Set([...queues, ...overrides].flatMap((each) => Object.keys(each.settings ?? {}))))
-    await until(queueSettings[name as QueueSettingName].machineVersion, `setting '${name}'`)
-  if (policies.length > 0) await until(featureVersions.policies, 'policies')
-  if (virtualHostMetadata.length > 0) await until(featureVersions.metadata, 'metadata of virtual hosts')
-  if (streams.some(({ offload }) => offload)) await until(featureVersions.bucket, "'offload'")
-  if (limits !== undefined) await until(featureVersions.clusterLimits, 'limits')
-  if (residentPrefixes) await until(featureVersions.keyspace, 'in-memory prefixes')
-  if (patterns.length > 0) await until(featureVersions.protectedNames, 'protected names')
-  for (const user of users) await untilLimitsApply(session, settings, withTrustMap(user), signal)
-  const features = {
-    schedules: schedules.length > 0,
-    streams: streams.length > 0,
-    'virtual hosts': virtualHosts.length > 0,
-    'delayed and consistent-hash exchanges': exchanges.some(
-      ({ kind, delayed }) => delayed || kind === 'consistent-hash',
-    ),
-    'exchanges of adapters': exchanges.some(({ protocol, deduplicates }) => protocol !== undefined || deduplicates),
-    'imported passwords': users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password)),
-  }
-  for (const [feature, isUsed] of Object.entries(features))
-    if (isUsed) await until(featureVersions.virtualHosts, feature)
 }
 
 /**

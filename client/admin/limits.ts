@@ -1,20 +1,14 @@
 /** Lists and sets the limits of the cluster. */
 
-import { featureVersions } from '../../wire/features.ts'
 import { type LimitName, type LimitUsage, limitProblem } from '../../wire/model/cluster-limits.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
+import { rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
-export async function listLimits(session: Session, settings: Settings, options?: CallOptions): Promise<LimitUsage[]> {
-  const signal = session.signalOf('limits', options, { tolerates: 'all' })
-  await session.machineVersion.until(
-    featureVersions.clusterLimits,
-    'limits that can be set',
-    settings.publishTimeoutMs,
-    signal,
-  )
+export async function listLimits(session: Session, options?: CallOptions): Promise<LimitUsage[]> {
+  const signal = rejectUnknown('limits', options)
   return await session.requests.query('limits', { consistent: true }, { signal })
 }
 
@@ -25,13 +19,12 @@ export async function setLimit(
   value: number | null,
   options?: CallOptions,
 ): Promise<void> {
-  const signal = session.signalOf('setLimit', options, { tolerates: 'all' })
+  const signal = rejectUnknown('setLimit', options)
   rejectProblem(limitProblem(name, value))
-  const leftMs = await session.machineVersion.until(
-    featureVersions.clusterLimits,
-    'limits that can be set',
+  await session.publisher.command(
+    { type: 'setLimit', limit: name, value },
     settings.publishTimeoutMs,
+    undefined,
     signal,
   )
-  await session.publisher.command({ type: 'setLimit', limit: name, value }, leftMs, undefined, signal)
 }

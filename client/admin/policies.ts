@@ -1,6 +1,5 @@
 /** Lists, sets and removes RabbitMQ's policies. */
 
-import { featureVersions } from '../../wire/features.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import {
   type ListedPolicy,
@@ -16,13 +15,8 @@ import type { Settings } from '../base/connect-options.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
-export async function listPolicies(
-  session: Session,
-  settings: Settings,
-  options?: CallOptions,
-): Promise<ListedPolicy[]> {
-  const signal = session.signalOf('policies', options, { tolerates: 'all' })
-  await session.machineVersion.until(featureVersions.policies, 'policies', settings.publishTimeoutMs, signal)
+export async function listPolicies(session: Session, options?: CallOptions): Promise<ListedPolicy[]> {
+  const signal = rejectUnknown('policies', options)
   return await session.requests.query('policies', { consistent: true }, { signal })
 }
 
@@ -32,16 +26,15 @@ export async function setPolicy(
   policy: Policy,
   options?: CallOptions,
 ): Promise<void> {
-  const signal = session.signalOf('setPolicy', options)
+  const signal = rejectUnknown('setPolicy', options)
   rejectUnknown('setPolicy', policy, POLICY_FIELDS)
   rejectProblem(policyProblem(policy ?? {}))
-  const leftMs = await session.machineVersion.until(
-    featureVersions.policies,
-    'policies',
+  await session.publisher.command(
+    { type: 'setPolicy', ...listedPolicyOf(policy) },
     settings.publishTimeoutMs,
+    undefined,
     signal,
   )
-  await session.publisher.command({ type: 'setPolicy', ...listedPolicyOf(policy) }, leftMs, undefined, signal)
 }
 
 export async function removePolicy(
@@ -50,16 +43,10 @@ export async function removePolicy(
   name: PolicyName,
   options?: CallOptions,
 ): Promise<void> {
-  const signal = session.signalOf('removePolicy', options)
+  const signal = rejectUnknown('removePolicy', options)
   rejectUnknown('removePolicy', name, POLICY_FIELDS)
   rejectProblem(policyNameProblem(name ?? {}))
   const { policy, virtualHost, operator } = name
-  const leftMs = await session.machineVersion.until(
-    featureVersions.policies,
-    'policies',
-    settings.publishTimeoutMs,
-    signal,
-  )
   const command = { type: 'removePolicy', policy, ...defined({ virtualHost, operator }) } as const
-  await session.publisher.command(command, leftMs, undefined, signal)
+  await session.publisher.command(command, settings.publishTimeoutMs, undefined, signal)
 }

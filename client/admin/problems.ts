@@ -2,7 +2,7 @@
 import { type Problems, STALLED_MS } from '../../wire/model/management/problems.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { wholeNumber } from '../base/option-values.ts'
-import { optionalQuery } from '../request/optional-query.ts'
+import { rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 import { ROWS_MAX } from './listings.ts'
 
@@ -15,8 +15,8 @@ export interface ProblemsOptions extends CallOptions {
 }
 
 export async function listProblems(session: Session, options: ProblemsOptions = {}): Promise<Problems> {
-  const signal = session.signalOf('problems', options, { known: ['stalledMs', 'limit', 'signal'], tolerates: 'values' })
+  const signal = rejectUnknown('problems', options, ['stalledMs', 'limit', 'signal'])
   const stalledMs = wholeNumber('stalledMs', options.stalledMs ?? STALLED_MS, 0, Number.MAX_SAFE_INTEGER)
   const max = wholeNumber('limit', options.limit ?? 50, 0, ROWS_MAX)
-  return await optionalQuery(session.requests, 'problems', { stalledMs, max }, signal)
+  return await session.requests.query('problems', { stalledMs, max }, { signal })
 }

@@ -1,7 +1,6 @@
 /** Sets, removes and lists the settings with which operators override those of queues. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { QueueOverride } from '../../wire/frames/queries.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
@@ -14,7 +13,7 @@ import {
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { deeplyDefined, rejectUnknown } from '../base/options.ts'
-import { checkSetting } from '../queue/settings-diff.ts'
+import { checkSetting, untilSettingsApply } from '../queue/setting-checks.ts'
 import type { Session } from '../session.ts'
 
 export async function setQueues(
@@ -29,7 +28,7 @@ export async function setQueues(
   const given = Object.entries(deeplyDefined({ ...changes }))
   if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
   for (const [name, value] of given) checkSetting(name, value)
-  await override(session, settings, queues, Object.fromEntries(given), session.signalOf('setQueues', options))
+  await override(session, settings, queues, Object.fromEntries(given), rejectUnknown('setQueues', options))
 }
 
 export async function unsetQueues(
@@ -45,21 +44,11 @@ export async function unsetQueues(
     throw new MeshError('Validation', `unsetQueues knows no setting '${unknown}'; it knows ${known.join(', ')}`)
   }
   const given = changes === undefined ? null : Object.fromEntries(changes.map((name) => [name, null]))
-  await override(session, settings, queues, given, session.signalOf('unsetQueues', options))
+  await override(session, settings, queues, given, rejectUnknown('unsetQueues', options))
 }
 
-export async function listQueueOverrides(
-  session: Session,
-  settings: Settings,
-  options?: CallOptions,
-): Promise<QueueOverride[]> {
-  const signal = session.signalOf('queueOverrides', options, { tolerates: 'all' })
-  await session.machineVersion.until(
-    featureVersions.overrides,
-    'settings by operators',
-    settings.publishTimeoutMs,
-    signal,
-  )
+export async function listQueueOverrides(session: Session, options?: CallOptions): Promise<QueueOverride[]> {
+  const signal = rejectUnknown('queueOverrides', options)
   return await session.requests.query('overrides', { consistent: true }, { signal })
 }
 
@@ -71,15 +60,9 @@ async function override(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   checkPattern(queues)
-  const versions = Object.keys(changes ?? {}).map((name) => queueSettings[name as QueueSettingName].machineVersion)
-  const leftMs = await session.machineVersion.until(
-    Math.max(featureVersions.overrides, ...versions),
-    'settings by operators',
-    settings.publishTimeoutMs,
-    signal,
-  )
+  const leftMs = await untilSettingsApply(session, Object.keys(changes ?? {}), settings.publishTimeoutMs, signal)
   const command = { type: 'overrideSettings', queues, settings: changes } as const
-  await session.publisher.command(command, leftMs, undefined, signal)
+  await session.publisher.command(command, leftMs ?? settings.publishTimeoutMs, undefined, signal)
 }
 
 function changeableSettings(): (keyof ChangeableSettings)[] {

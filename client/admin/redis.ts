@@ -4,7 +4,7 @@ import type { BullmqQueuePage } from '../../wire/model/management/bullmq.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../../wire/model/management/redis-keys.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { wholeNumber } from '../base/option-values.ts'
-import { optionalQuery } from '../request/optional-query.ts'
+import { rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 import { ROWS_MAX } from './listings.ts'
 
@@ -37,9 +37,9 @@ export interface BullmqQueuesOptions extends CallOptions {
 }
 
 export async function listRedisKeys(session: Session, options: RedisKeysOptions = {}): Promise<RedisKeyPage> {
-  const signal = session.signalOf('redisKeys', options, { known: ['prefix', 'after', 'limit', 'signal'] })
+  const signal = rejectUnknown('redisKeys', options, ['prefix', 'after', 'limit', 'signal'])
   const query = { search: text('prefix', options.prefix), after: text('after', options.after), ...paging(options) }
-  return await optionalQuery(session.requests, 'redisKeys', query, signal)
+  return await session.requests.query('redisKeys', query, { signal })
 }
 
 export async function readRedisKey(
@@ -47,15 +47,15 @@ export async function readRedisKey(
   name: string,
   options: RedisKeyOptions = {},
 ): Promise<RedisKeyContent | undefined> {
-  const signal = session.signalOf('redisKey', options, { known: ['offset', 'limit', 'signal'] })
+  const signal = rejectUnknown('redisKey', options, ['offset', 'limit', 'signal'])
   const query = { name: text('name', name ?? null), ...paging(options) }
-  return (await optionalQuery(session.requests, 'redisKey', query, signal)) ?? undefined
+  return (await session.requests.query('redisKey', query, { signal })) ?? undefined
 }
 
 export async function listBullmqQueues(session: Session, options: BullmqQueuesOptions = {}): Promise<BullmqQueuePage> {
-  const signal = session.signalOf('bullmqQueues', options, { known: ['search', 'offset', 'limit', 'signal'] })
+  const signal = rejectUnknown('bullmqQueues', options, ['search', 'offset', 'limit', 'signal'])
   const query = { search: text('search', options.search), ...paging(options) }
-  return await optionalQuery(session.requests, 'bullmqQueues', query, signal)
+  return await session.requests.query('bullmqQueues', query, { signal })
 }
 
 function paging({ offset = 0, limit = 50 }: RedisKeyOptions): { offset: number; max: number; consistent: true } {

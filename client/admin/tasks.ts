@@ -6,7 +6,7 @@ import type { Admin } from './admin.ts'
 export async function findTask(admin: Admin, queue: string, message: TaskMessage): Promise<Task | undefined> {
   const name = rqJobKeyOf(queue, message)
   if (name === undefined) return taskOf(message)
-  // The message is still worth showing if the user may not read the job, or the node is of an older release.
+  // The message is still worth showing if the user may not read the job.
   const job = await admin.redisKey(name).catch(() => undefined)
   return job && rqTaskOf(new Map(job.elements.map(({ label, value }) => [label, value])))
 }

@@ -1,7 +1,6 @@
 /** Manages the users of the cluster: their credentials, permissions and quotas. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
@@ -13,8 +12,8 @@ import {
   plainPermissions,
   type UserRights,
 } from '../../wire/model/permissions/types.ts'
-import { deniedProblem, hasFinePatterns, permissionProblem } from '../../wire/model/permissions/validation.ts'
-import { LATER_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
+import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -93,59 +92,13 @@ function checkPermissions({ accessKeys, trust, rights, denied, quotas }: Limits)
   }
 }
 
-/**
- * Waits until the cluster's machine version supports every field of a `setUser` call. An older version would reject
- * some fields, or silently ignore them.
- */
-export async function untilLimitsApply(
-  session: Session,
-  settings: Settings,
-  { accessKeys, trust, rights, denied = {}, quotas = {}, scram }: Limits & { readonly scram?: unknown },
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  if (Object.keys(defined(trust ?? {})).length > 0) {
-    await session.machineVersion.until(featureVersions.trustRules, 'trust rules', settings.publishTimeoutMs, signal)
-  }
-  if (scram || hasFinePatterns({ rights, denied })) {
-    const feature = scram ? 'logins with SCRAM' : "prefix patterns and the permissions 'read', 'write' and 'configure'"
-    await session.machineVersion.until(featureVersions.finePermissions, feature, settings.publishTimeoutMs, signal)
-  }
-  if (rights?.policymaker !== undefined) {
-    const feature = "users with the permission 'policymaker'"
-    await session.machineVersion.until(featureVersions.finePermissions, feature, settings.publishTimeoutMs, signal)
-  }
-  if (Object.keys(defined(accessKeys ?? {})).length > 0) await untilAccessKeysApply(session, settings, signal)
-  if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
-  const later = LATER_QUOTAS.find((quota) => quotas[quota] !== undefined)
-  if (later !== undefined) {
-    await session.machineVersion.until(
-      featureVersions.storageAndProtocolQuotas,
-      `quotas such as '${later}'`,
-      settings.publishTimeoutMs,
-      signal,
-    )
-  }
-  await session.machineVersion.until(
-    featureVersions.quotas,
-    'quotas and denied patterns',
-    settings.publishTimeoutMs,
-    signal,
-  )
-}
-
-export async function listUsers(session: Session, settings: Settings, options?: CallOptions): Promise<UserInfo[]> {
-  const signal = session.signalOf('users', options, { tolerates: 'all' })
-  await untilSupported(session, settings, signal)
+export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
+  const signal = rejectUnknown('users', options)
   return (await session.requests.query('users', { consistent: true }, { signal })).users
 }
 
-export async function generateAccessKey(
-  session: Session,
-  settings: Settings,
-  options?: CallOptions,
-): Promise<AccessKey> {
-  const signal = session.signalOf('generateAccessKey', options, { tolerates: 'all' })
-  await untilAccessKeysApply(session, settings, signal)
+export async function generateAccessKey(session: Session, options?: CallOptions): Promise<AccessKey> {
+  const signal = rejectUnknown('generateAccessKey', options)
   return await session.requests.query('generateAccessKey', {}, { signal })
 }
 
@@ -172,9 +125,7 @@ export async function setUser(
   }
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
-  const signal = session.signalOf('setUser', options, { tolerates: 'all' })
-  await untilSupported(session, settings, signal)
-  await untilLimitsApply(session, settings, changes ?? {}, signal)
+  const signal = rejectUnknown('setUser', options)
   await preventLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : session.requests.query(what, { secret }, { signal })
@@ -201,8 +152,7 @@ export async function removeUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  const signal = session.signalOf('removeUser', options)
-  await untilSupported(session, settings, signal)
+  const signal = rejectUnknown('removeUser', options)
   await command(session, settings, signal, { type: 'removeUser', user })
 }
 
@@ -240,18 +190,6 @@ async function canLogIn(
   if (password || Object.values(tokens ?? {}).some(Boolean)) return true
   const { issuers = [] } = await session.requests.query('cluster', {}, { signal })
   return Object.entries(trust ?? {}).some(([rule, isAdded]) => isAdded && issuers.includes(issuerOfRule(rule)))
-}
-
-async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {
-  await session.machineVersion.until(featureVersions.users, 'users', settings.publishTimeoutMs, signal)
-}
-
-async function untilAccessKeysApply(
-  session: Session,
-  settings: Settings,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  await session.machineVersion.until(featureVersions.accessKeys, 'access keys', settings.publishTimeoutMs, signal)
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {

@@ -1,7 +1,6 @@
 /** Lists, adds and removes virtual hosts. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/queries.ts'
 import { type VirtualHostMetadata, virtualHostMetadataProblem } from '../../wire/model/management/metadata.ts'
@@ -49,7 +48,6 @@ export class VirtualHosts {
   }
 
   async list(signal: AbortSignal | undefined): Promise<VirtualHost[]> {
-    await this.#untilSupported(signal)
     return (await this.#session.requests.query('virtualHosts', { consistent: true }, { signal })) as VirtualHost[]
   }
 
@@ -60,14 +58,7 @@ export class VirtualHosts {
     if (metadata !== undefined) {
       const problem = virtualHostMetadataProblem(metadata)
       if (problem !== undefined) throw new MeshError('Validation', problem)
-      await this.#session.machineVersion.until(
-        featureVersions.metadata,
-        'metadata of virtual hosts',
-        this.#timeoutMs,
-        signal,
-      )
     }
-    await this.#untilSupported(signal)
     await this.#command(
       { type: 'addVirtualHost', virtualHost, adopt, ...(metadata && { metadata: defined(metadata) }) },
       signal,
@@ -79,7 +70,6 @@ export class VirtualHosts {
     const { force = false, keep = false, signal } = options ?? {}
     checkVirtualHost(virtualHost)
     if (force && keep) throw new MeshError('Validation', 'force and keep exclude each other')
-    await this.#untilSupported(signal)
     if (force) await this.#empty(virtualHost, signal)
     await this.#command({ type: 'removeVirtualHost', virtualHost, keep }, signal)
   }
@@ -110,10 +100,6 @@ export class VirtualHosts {
 
   async #command(command: ControlCommand, signal: AbortSignal | undefined): Promise<void> {
     await this.#session.publisher.command(command, this.#timeoutMs, undefined, signal)
-  }
-
-  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(featureVersions.virtualHosts, 'virtual hosts', this.#timeoutMs, signal)
   }
 }
 

@@ -4,10 +4,7 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 
-/**
- * The options of calls that take only a signal. Some of these calls also have a signature without options, so that a
- * function such as `message.ack` can be passed as a callback.
- */
+/** The options of calls that take only a signal. */
 export interface CallOptions {
   /** Aborts the call with `Aborted`. The error's `outcome` says whether the call may have taken effect. */
   readonly signal?: AbortSignal | undefined

@@ -180,10 +180,9 @@ function isList(given: readonly string[] | PartialConnectOptions | undefined): g
   return Array.isArray(given)
 }
 
-/** Converts the option `servers` to a non-empty array. It accepts any iterable, such as a Set, as release 0.1.0 did. */
-function serversOf(given: string | Iterable<string>): string[] {
-  const isIterable = typeof given === 'object' && Symbol.iterator in given
-  const servers: unknown[] = isIterable ? [...given] : [given]
+/** Converts the option `servers` to a non-empty array. */
+function serversOf(given: string | readonly string[]): string[] {
+  const servers: unknown[] = Array.isArray(given) ? [...given] : [given]
   if (!servers.every((server) => typeof server === 'string')) {
     throw new MeshError('Validation', 'servers must be an address, or a list of them')
   }
@@ -224,7 +223,7 @@ function userOf({ user, password, token }: PartialConnectOptions): Pick<Settings
 
 function loggerOf(given: Logger | false | undefined, clock: Pick<Clock, 'now'>) {
   if (given === false) return { logger: silentLogger, flushLogger: () => {} }
-  // `logger: null` selects the default logger, as in earlier releases.
+  // `logger: null` selects the default logger.
   if (given !== undefined && given !== null) return { logger: guarded(given), flushLogger: () => {} }
   const logger = new ConsoleLogger(clock)
   return { logger: guarded(logger), flushLogger: () => logger.flush() }

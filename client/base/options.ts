@@ -11,7 +11,7 @@ import { kindOf, shown, tagOf } from './option-values.ts'
 export function rejectUnknown(
   call: string,
   options: unknown,
-  known: readonly string[],
+  known: readonly string[] = ['signal'],
   position?: 'second' | 'third',
 ): AbortSignal | undefined {
   // Any falsy value counts as no options, because callers write `isUrgent && { timeoutMs: 100 }`.
@@ -22,48 +22,23 @@ export function rejectUnknown(
   return isSignal(options.signal) ? options.signal : undefined
 }
 
-/** Describes which options a call accepts, and which mistakes it tolerates for compatibility with release 0.4.0. */
-export interface OptionRules {
-  /** The names of the options that the call accepts. Default: only `signal`. */
-  readonly known?: readonly string[]
-  /**
-   * Which mistakes in the options do not fail the call:
-   * - `arguments` (default): ignores an argument that is not an options object, as in `patterns.map(queue.unbind, queue)`.
-   * - `values`: warns of a wrong value of a known option.
-   * - `all`: does both, and also warns of an unknown option.
-   *
-   * New calls must use neither `values` nor `all`.
-   */
-  readonly tolerates?: 'arguments' | 'values' | 'all'
-}
-
 /** For each client's logger, the names of the calls for which a warning about wrong options was already logged. */
 const warned = new WeakMap<Logger, Set<string>>()
 
 /**
- * Validates a call's options, and returns their signal. Throws MeshError Validation, except for the mistakes that
- * `rules` tolerates. A tolerated wrong option is logged once for each call and client.
+ * Like `rejectUnknown`, for `ack` and `reject`. As callbacks of `then` or `forEach`, they get arbitrary values in place
+ * of options. So nothing fails the call, and a wrong option is logged once for each call and client.
  */
-export function checkOptions(
+export function warnOfUnknown(
   call: string,
   options: unknown,
+  known: readonly string[],
   logger: Logger,
-  rules?: OptionRules,
 ): AbortSignal | undefined {
-  if (!options) return undefined
-  const { known = ['signal'], tolerates = 'arguments' } = rules ?? {}
-  if (!isOptions(options)) {
-    // If the method is passed as a callback to `map` or `then`, it gets arbitrary values instead of options, so they
-    // are tolerated. But `true`, as in `delete(true)`, is a mistake of the caller.
-    if (tolerates === 'all' || (tolerates === 'arguments' && options !== true)) return undefined
-    throw notOptions(call, options)
-  }
-  const unknown = nameProblem(call, options, known)
-  const problem = unknown ?? signalProblem(call, options) ?? flagProblem(call, options)
-  if (problem !== undefined) {
-    const isTolerated = tolerates === 'all' || (tolerates === 'values' && unknown === undefined)
-    if (!isTolerated) throw new MeshError('Validation', problem)
-    if (!warned.get(logger)?.has(call)) logger.warn(`wrong option: ${problem}`)
+  if (!isOptions(options)) return undefined
+  const problem = nameProblem(call, options, known) ?? signalProblem(call, options)
+  if (problem !== undefined && !warned.get(logger)?.has(call)) {
+    logger.warn(`wrong option: ${problem}`)
     warned.set(logger, (warned.get(logger) ?? new Set<string>()).add(call))
   }
   return isSignal(options.signal) ? options.signal : undefined
@@ -72,11 +47,6 @@ export function checkOptions(
 function notOptions(call: string, given: unknown, position?: string): MeshError {
   const as = position === undefined ? 'an object with its options' : `options as its ${position} argument`
   return new MeshError('Validation', `${call} takes ${as}, not ${kindOf(given)}`)
-}
-
-function flagProblem(call: string, options: Readonly<Record<string, unknown>>): string | undefined {
-  const name = ['consistent', 'dryRun'].find((each) => typeof (options[each] ?? false) !== 'boolean')
-  return name && `${name} of ${call} must be true or false, not ${shown(options[name])}`
 }
 
 /** Returns the error text for the first unknown option, if there is one. Undefined options count as absent. */

@@ -27,8 +27,6 @@ export type Status =
    * reported together: there are `count` of them, and `topic` and `id` are those of the first.
    */
   | { readonly type: 'leaseLost'; readonly topic: string; readonly id: string; readonly count: number }
-  /** Never emitted. It stays in the type for programs that handle it. `admin.problems` lists stalled queues. */
-  | { readonly type: 'stalled'; readonly queue: string }
   /** A subscription has ended, and delivers no more messages. */
   | { readonly type: 'subscriptionEnded'; readonly pattern: string; readonly error: MeshError }
   /** A responder has ended, and gets no more requests. */

@@ -1,11 +1,11 @@
 /**
- * Waits until the cluster supports a feature. While nodes of an older release are members, the cluster runs an older
+ * Waits until the cluster supports a feature. While nodes of the previous release are members, the cluster runs an older
  * machine version. A call that needs a newer one waits until it is in force, so that a service of the new release may
  * start during a rolling upgrade.
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -34,7 +34,7 @@ export class FeatureGate {
   /** If true, a call that needs a newer machine version fails at once with Unsupported. The CLI sets this flag. */
   failsFast = false
   readonly #context: FeatureGateContext
-  #inForce = FIRST_MACHINE_VERSION
+  #inForce = MACHINE_VERSION_MIN
   /** The calls that wait for a newer machine version, in the order in which they were made. */
   readonly #waiting = new Map<WaitingCall, Promise<number>>()
   #nextPollMs = Number.NEGATIVE_INFINITY
@@ -57,7 +57,7 @@ export class FeatureGate {
     if (nowMs >= this.#nextPollMs) {
       this.#nextPollMs = nowMs + FALLBACK_POLL_MS
       this.#context.status(FALLBACK_POLL_MS).then(
-        (status) => this.learn(versionIn(status)),
+        ({ machine }) => this.learn(machine.version),
         () => {},
       )
     }
@@ -73,7 +73,7 @@ export class FeatureGate {
 
   /** Forgets the known machine version after a lost session, since the next session may be in another cluster. */
   forget(): void {
-    this.#inForce = FIRST_MACHINE_VERSION
+    this.#inForce = MACHINE_VERSION_MIN
   }
 
   /**
@@ -150,8 +150,8 @@ async function problemWith(
 ): Promise<MeshError | undefined> {
   try {
     const { machine } = await context.status(timeoutMs)
-    if (versionIn({ machine }) >= version) return undefined
-    const why = machine?.waitsFor?.join('; ') || "run 'meshmq cluster upgrade' once all nodes run the new release"
+    if (machine.version >= version) return undefined
+    const why = machine.waitsFor.join('; ') || "run 'meshmq cluster upgrade' once all nodes run the new release"
     return new MeshError('Unsupported', `the cluster has no ${what} yet: ${why}`)
   } catch (error) {
     if (error instanceof MeshError) return error
@@ -159,11 +159,7 @@ async function problemWith(
   }
 }
 
-function versionIn({ machine }: Status): number {
-  return machine?.version ?? FIRST_MACHINE_VERSION
-}
-
-/** The part of the node's status that is read here. Nodes of release 0.1.0 report no `machine`. */
+/** The part of the node's status that is read here. */
 interface Status {
-  readonly machine?: { readonly version?: number; readonly waitsFor?: readonly string[] } | undefined
+  readonly machine: { readonly version: number; readonly waitsFor: readonly string[] }
 }

@@ -6,7 +6,6 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { errorBytesMax } from '../../wire/frames/error-table.ts'
 import { type JobReport, reportBytes } from '../../wire/frames/job-reports.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
@@ -106,9 +105,8 @@ export class SettleSender {
 
   /** Adds a settle whose confirmation no caller awaits. */
   add(settle: Settle): void {
-    if (settle.report !== undefined) return this.#addWithReport(settle)
-    const { consumer, delivery, outcome, ms, error } = this.#downgrade(settle)
-    if (error !== undefined) return this.#addWithError(settle)
+    if (settle.report !== undefined || settle.error !== undefined) return this.#addAlone(settle)
+    const { consumer, delivery, outcome, ms, error } = settle
     const last = this.#items[this.#items.length - 1]
     // Deliveries are mostly settled in order, so a settle can usually extend the previous item.
     if (
@@ -128,14 +126,7 @@ export class SettleSender {
   }
 
   /** The settle gets an item of its own. The flush merges adjacent items with the same error. */
-  #addWithError({ consumer, delivery, outcome, ms, error, errorName, errorStack }: Settle): void {
-    if (this.#items.length === 0) this.#context.scheduleFlush()
-    const details = this.#context.machineVersion.isUsable(featureVersions.errorDetails) && { errorName, errorStack }
-    this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, ...details })
-  }
-
-  /** Job reports need no fallback for older machine versions, since only a cluster that supports them asks for them. */
-  #addWithReport({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
+  #addAlone({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, errorName, errorStack, report })
   }
@@ -272,15 +263,6 @@ export class SettleSender {
     await Promise.all([...this.#inFlight].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
-  /** Adapts a settle for a cluster whose machine version is below `featureVersions.failures`. */
-  #downgrade(settle: Settle): Settle {
-    const { outcome, error } = settle
-    if (outcome <= SettleOutcome.extended && error === undefined) return settle
-    if (this.#context.machineVersion.isUsable(featureVersions.failures)) return settle
-    const { consumer, delivery, ms } = settle
-    return { consumer, delivery, outcome: fallbackOutcomes[outcome] ?? outcome, ms }
-  }
-
   #encode(tag: number, items: readonly SettleItem[]): Uint8Array {
     const { session, epoch } = this.#context.identity
     return encodeSettleFrame({ group: GROUP, session, epoch, tag, seen: this.#callbacks.seen() }, items)
@@ -305,13 +287,6 @@ export class SettleSender {
     for (const waiter of due) fail(waiter, new MeshError(code, problem, { outcome: 'unknown' }))
     return earliestMs
   }
-}
-
-/** Maps each newer settle outcome to the closest outcome that release 0.1.0 knows. */
-const fallbackOutcomes: { readonly [K in SettleOutcome]?: SettleOutcome } = {
-  [SettleOutcome.postponed]: SettleOutcome.released,
-  [SettleOutcome.failed]: SettleOutcome.released,
-  [SettleOutcome.kept]: SettleOutcome.extended,
 }
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }

@@ -31,15 +31,15 @@ export function copyOf(
   const bytes = withProperties(body, marked)
   bytes[0] = bytes[0]! | row.message[0]!
   checkSize(bytes)
-  const refills = to.guardsCopies && message.offset < (refillsBelow[partition] ?? 0) ? 1 : undefined
+  const refills = message.offset < (refillsBelow[partition] ?? 0)
   const attributes = {
     stream: to.stream,
     partition,
     key: row.key,
     priority: row.priority,
-    streamId: to.guardsCopies ? streamIdOf(to.identity) : undefined,
-    linkSource: to.guardsCopies ? linkSource : undefined,
-    skipsBindings: refills ?? (to.guardsCopies && returnsTo ? 1 : undefined),
+    streamId: streamIdOf(to.identity),
+    linkSource,
+    skipsBindings: refills || returnsTo ? 1 : undefined,
   }
   return { destination: topicOf(row, from.stream, to.stream), bytes, attributes }
 }

@@ -1,7 +1,6 @@
 /** The source or destination stream of a link, with the history of Raft terms of its cluster. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import type { Coverage, LinkRecord } from '../../wire/model/links/link.ts'
@@ -23,11 +22,6 @@ export interface EndState extends StreamInfo {
   readonly terms: readonly TermSpan[]
   /** The prefix of the cluster's message ids. A restored cluster keeps the prefix of the cluster that was backed up. */
   readonly cluster: string
-  /**
-   * Whether the cluster's machine version has the message attributes for links, such as `linkSource`. Nodes with that
-   * version also report every range of removed messages to readers.
-   */
-  readonly guardsCopies: boolean
 }
 
 export interface StoredMessage {
@@ -162,16 +156,9 @@ export class LinkEnd {
   async #info(terms: number, timeMs: number | undefined): Promise<EndState> {
     const query = { consistent: true, countWaitMs: 0, terms, ...(timeMs !== undefined && { timeMs }) }
     const info = await this.#query('stream', query)
-    if (!info.terms?.length)
-      throw new MeshError(
-        'Unsupported',
-        `links need machine version ${featureVersions.links}: upgrade all nodes of the ${this.#role}`,
-      )
     if (info.maxBytes !== undefined)
       throw new MeshError('Precondition', `the ${this.#role} '${this.#name}' is a store, and links copy only streams`)
-    this.session.machineVersion.learn(info.machineVersion ?? featureVersions.links)
-    const guardsCopies = this.session.machineVersion.isUsable(featureVersions.linkAttributes)
-    return { ...info, terms: info.terms, cluster: this.session.settles.idPrefix, guardsCopies }
+    return { ...info, terms: info.terms!, cluster: this.session.settles.idPrefix }
   }
 
   async #query<Kind extends QueryKind>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {

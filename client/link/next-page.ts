@@ -18,7 +18,7 @@ export async function nextPage(
   state: EndState,
   pollMs: number,
 ): Promise<{ readonly page: StreamPage; readonly record: LinkRecord }> {
-  const { identity, partitions, isCompacted, completeFrom, guardsCopies } = state
+  const { identity, partitions, completeFrom } = state
   const gap = (what: string, range?: OffsetRange) => gapOf(what, state, value.offsets, range)
   let { offsets, deletionsFrom } = value
   if (value.skipsGaps) {
@@ -39,11 +39,6 @@ export async function nextPage(
     const page = await source.page(cursor).catch((error: MeshError) => {
       throw error.code === 'OffsetGone' ? gap('records or tombstones') : error
     })
-    // Nodes of release 0.4.0 report no gap when retention trims a compacted stream, if the reader's offset is 0 or is
-    // not above `deletionsFrom`. So detect that gap here.
-    const hidesGap = (first: number, number: number) =>
-      first > (offsets[number] ?? 0) && (offsets[number] ?? 0) <= (deletionsFrom?.[number] ?? 0)
-    if (isCompacted && !guardsCopies && !value.skipsGaps && page.offsets.some(hidesGap)) throw gap('records')
     if (page.gap === undefined) return { page, record: recordAt(offsets) }
     const [partition, offset, count] = page.gap
     const isNamed = partition === namedPartition && offset < namedFirst + namedCount

@@ -1,15 +1,14 @@
 /** Keeps two links into the same cluster from delivering the same message to one stream. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { clusterOf, type LinkRecord } from '../../wire/model/links/link.ts'
 import { includesPoint } from '../../wire/model/links/term-history.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import type { LinkRecords } from '../admin/links.ts'
-import { matchesAny, topicOf } from './copy.ts'
+import { matchesAny } from './copy.ts'
 import { findDuplicate } from './duplicates.ts'
 import { type EndState, type LinkEnd, lagOf, type StoredMessage, streamIdOf } from './link-end.ts'
-import { ignoreRefusal, isRefusal, Stop } from './stop.ts'
+import { ignoreRefusal, Stop } from './stop.ts'
 
 /**
  * How many of the destination's newest offsets a new link searches for duplicates. The link searches the whole stream
@@ -93,34 +92,13 @@ export class OtherLinks {
   async carriedBy(link: Named, messages: readonly StoredMessage[], from: EndState): Promise<Set<StoredMessage>> {
     const [, other] = link
     if (other.stream === from.stream || messages.length === 0) return new Set(messages)
-    const { shared, isSameStream } = from.guardsCopies
-      ? await this.#source.sharedWith(other.stream, sourceIdOf(other), from, messages)
-      : await this.#sharedByBindings(other, messages)
+    const { shared, isSameStream } = await this.#source.sharedWith(other.stream, sourceIdOf(other), from, messages)
     const coverages = [other.formerCoverage, isSameStream ? undefined : await this.#finalCoverage(link, from)]
     for (const [untilMs, patterns] of coverages.filter((each) => each !== undefined)) {
       for (const each of messages)
         if (each.row.wallMs <= untilMs && matchesAny(patterns, each.row.topic)) shared.add(each)
     }
     return shared
-  }
-
-  /**
-   * Guesses from the bindings of another link's source stream which of `messages` that stream also has. This is the
-   * fallback for machine versions below 7.
-   */
-  async #sharedByBindings(other: LinkRecord, messages: readonly StoredMessage[]) {
-    const { bindings, isSameStream } = await this.#source
-      .sibling(other.stream)
-      .state()
-      .then(
-        ({ bindings, identity }) => ({ bindings, isSameStream: streamIdOf(identity) === sourceIdOf(other) }),
-        (error: unknown) => {
-          if (!isRefusal(error)) throw error
-          const isHidden = error.code === 'Forbidden'
-          return { bindings: (isHidden && other.coverage?.[1]) || [], isSameStream: isHidden }
-        },
-      )
-    return { shared: new Set(messages.filter(({ row }) => matchesAny(bindings, row.topic))), isSameStream }
   }
 
   /**
@@ -136,25 +114,6 @@ export class OtherLinks {
       await this.#records.set(name, { ...value, problem }, revision)
     }
     return value.coverage
-  }
-
-  /**
-   * Stops the link if its destination stream also gets one of these messages from another link, through a binding. This
-   * check is needed only for older machine versions. Newer ones prevent such duplicates with marker keys.
-   */
-  async checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
-    if (messages.length === 0) return
-    for (const link of await this.#recent()) {
-      const [name, other] = link
-      if (other.isRemoved || other.into === record.into || clusterOf(other) !== from.cluster) continue
-      const arriving = messages.filter(({ row }) => matchesAny(to.bindings, topicOf(row, other.stream, other.into)))
-      if ((await this.carriedBy(link, arriving, from)).size === 0) continue
-      const cause = `'${record.into}' also gets its messages from the link '${name}', by its bindings`
-      const message = `${cause}; unbind it, or upgrade this cluster to machine version ${featureVersions.linkAttributes}`
-      throw new Stop('setup', message, { lag: lagOf(from, record.offsets) })
-    }
-    // Search for duplicates, since the stream may have got messages through its bindings while the link was stopped.
-    if (record.problem?.kind === 'setup') await this.checkOpened(record, from, to)
   }
 
   /** Whether any other link, including a removed one, has the stream `into` as its destination. */

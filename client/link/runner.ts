@@ -98,7 +98,6 @@ export class LinkRunner {
   #heartbeatDueMs = 0
   #markerCheckDueMs = 0
   #lastJoin: number | undefined
-  #hasWarnedOfBindings = false
   #outageReportDueMs = 0
   #warning: string | undefined
 
@@ -137,7 +136,6 @@ export class LinkRunner {
         else await this.#round(entry).catch((error: unknown) => this.#stop(entry, error))
       } catch (error) {
         if (!(error instanceof MeshError) || !(isTransient(error) || error.retryable)) throw error
-        if (error.code === 'Unsupported' && !isOpen) throw error
         this.#before = undefined
         isStandby = error.code === 'Conflict'
         if (isStandby) continue
@@ -201,10 +199,10 @@ export class LinkRunner {
     const isPrepared = value.destination !== undefined && value.unchecked === undefined
     if (isPrepared && nowMs < this.#markerCheckDueMs) return false
     // Delete the marker keys (wire/model/links/marker.ts) that no link needs. Markers and link records can get out of
-    // step through a runner of release 0.4.0, the CLI command `store unset`, or a link's reset to another cluster.
+    // step through the CLI command `store unset`, or a link's reset to another cluster.
     if (this.#markerCheckDueMs === 0 || !isPrepared) await this.#records.pruneMarkers().catch(ignoreRefusal)
     const to = await this.#destination.state()
-    if (isPrepared && (!to.guardsCopies || (value.isMarked && (await this.#records.hasMarker(value))))) {
+    if (isPrepared && value.isMarked && (await this.#records.hasMarker(value))) {
       this.#markerCheckDueMs = nowMs + LINK_HEARTBEAT_MS
       return false
     }
@@ -216,18 +214,18 @@ export class LinkRunner {
         'a link continues',
         `'${value.into}' lacks earlier copies; reset the link to 'first' to copy them again`,
       )
-    if (to.guardsCopies) await this.#records.mark(value)
+    await this.#records.mark(value)
     let { startedMs } = value
     if (value.unchecked !== undefined) {
       await this.#others.checkOpened(value, from, await this.#destination.state())
       await this.#others.announce(value, revision)
-    } else if (to.guardsCopies) {
-      // Until the upgrade, no marker key protected this link's destination. So other links may already have delivered
+    } else {
+      // So far, no marker key protected this link's destination. Other links may already have delivered
       // some of its messages there, through bindings. Setting `startedMs` makes the runner filter out those duplicates
       // instead of stopping the link.
       startedMs = (await this.#source.state()).terms.at(-1)!.lastMs
     }
-    const prepared = { destination: destinationOf(to), unchecked: undefined, isMarked: to.guardsCopies, startedMs }
+    const prepared = { destination: destinationOf(to), unchecked: undefined, isMarked: true, startedMs }
     await this.#records.set(this.#settings.name, { ...value, ...prepared, lag: lagOf(from, value.offsets) }, revision)
     this.#others.forget()
     return true
@@ -250,7 +248,7 @@ export class LinkRunner {
     this.#destinationBefore = to
     // Start over if either cluster has had an election. The messages or the link's record may have been rolled back.
     if (!isSameTerm(before, from) || toBefore === undefined || !isSameTerm(toBefore, to)) return
-    if (to.guardsCopies && !value.isMarked) {
+    if (!value.isMarked) {
       this.#markerCheckDueMs = 0
       return
     }
@@ -265,23 +263,8 @@ export class LinkRunner {
     const messages = messagesOf(page)
     if (value.lastJoin !== this.#lastJoin) this.#others.forget()
     this.#lastJoin = value.lastJoin
-    if (!to.guardsCopies) await this.#checkBindings(value, messages, from, to)
     const accepted = value.skipsGaps && { deletedBelow: from.deletedEnd, deletedAhead: undefined }
     await this.#copy(page, messages, { ...record, ...accepted }, revision, from, to)
-  }
-
-  /**
-   * Stops the link if its destination also gets these messages from another link, through a binding. A link that
-   * release 0.4.0 created only logs a warning.
-   */
-  async #checkBindings(record: LinkRecord, messages: readonly StoredMessage[], from: EndState, to: EndState) {
-    const mayStop = record.startedMs !== undefined
-    if (!mayStop && this.#hasWarnedOfBindings) return
-    await this.#others.checkBindings(record, messages, from, to).catch((error: unknown) => {
-      if (mayStop || !(error instanceof Stop)) throw error
-      this.#hasWarnedOfBindings = true
-      this.#warn('a link copies messages twice', error.message)
-    })
   }
 
   /** Copies the page's messages into the destination, or as many of them as the destination accepts. */

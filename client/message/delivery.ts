@@ -11,7 +11,7 @@ import { abortable, type CallOptions } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import type { Logger } from '../base/logger.ts'
 import { delay } from '../base/option-values.ts'
-import { checkOptions, defined, isOptions } from '../base/options.ts'
+import { defined, isOptions } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from './dead-letter.ts'
 import { type ChildOutcome, type Children, outcomesOf, resultsOf } from './flow-reads.ts'
 import type { ForwardedDelivery } from './forwarded-delivery.ts'
@@ -28,8 +28,8 @@ import {
   type RejectOptions,
   type RetrySettings,
   rejectSettlement,
-  SETTLE_OPTIONS,
   type Settlement,
+  settleSignal,
 } from './settlement.ts'
 
 /** For how long the client renews a message's lease by default (`autoExtend.maxMs`), milliseconds. */
@@ -358,7 +358,7 @@ export class Delivery extends LazyContent implements FlowMessage {
     const problem = this.#problem()
     let done: Promise<void>
     try {
-      const signal = checkOptions(what, options, this.holder.logger, SETTLE_OPTIONS[what])
+      const signal = settleSignal(what, options, this.holder.logger)
       done = problem === undefined ? abortable(signal, action) : Promise.reject(problem)
     } catch (error) {
       done = Promise.reject(error)

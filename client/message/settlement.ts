@@ -8,8 +8,9 @@ import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { truncate } from '../../wire/values/truncate.ts'
+import type { Logger } from '../base/logger.ts'
 import { delay } from '../base/option-values.ts'
-import { isOptions, type OptionRules } from '../base/options.ts'
+import { isOptions, rejectUnknown, warnOfUnknown } from '../base/options.ts'
 import { nameAndStackOf, textOf } from '../base/serialize-error.ts'
 
 /** The longest error text that is stored with a message, characters. */
@@ -93,11 +94,11 @@ export interface RejectOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-export const SETTLE_OPTIONS: Readonly<Record<string, OptionRules>> = {
-  ack: { known: ['result', 'signal'], tolerates: 'all' },
-  nack: { known: ['delayMs', 'failed', 'error', 'signal'], tolerates: 'values' },
-  reject: { known: ['error', 'signal'], tolerates: 'all' },
-  extend: { tolerates: 'all' },
+/** Checks the options of a call that settles or extends a message, and returns their signal. */
+export function settleSignal(call: string, options: unknown, logger: Logger): AbortSignal | undefined {
+  if (call === 'ack') return warnOfUnknown(call, options, ['result', 'signal'], logger)
+  if (call === 'reject') return warnOfUnknown(call, options, ['error', 'signal'], logger)
+  return rejectUnknown(call, options, call === 'nack' ? ['delayMs', 'failed', 'error', 'signal'] : undefined)
 }
 
 export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }

@@ -1,6 +1,6 @@
 /**
  * Sends messages with the same key in the order in which they were published, even if one of them has to wait for an
- * asynchronous validator or a cluster upgrade. Messages with other keys, or without a key, are not delayed.
+ * asynchronous validator. Messages with other keys, or without a key, are not delayed.
  */
 
 /** The place in line of a waiting publish or transaction, among the calls with the same ordering key. */

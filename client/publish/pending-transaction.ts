@@ -28,10 +28,6 @@ export interface TransactionContent {
   /** The number of messages that the transaction publishes. If it is 0, the frame has one empty placeholder message. */
   readonly messages: number
   readonly keys: readonly string[]
-  readonly hasMaxAttempts?: boolean
-  readonly hasDedupMode?: boolean
-  /** Set if the transaction uses a feature of machine version 5. It is the feature's name, for error messages. */
-  readonly newFeature: string | undefined
   /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root job was deduplicated. */
   readonly isFlow?: boolean
   /**
@@ -60,17 +56,7 @@ export function contentOf(
     throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
   }
   const keys = messages.flatMap(({ attributes }) => orderKeysOf(attributes))
-  const hasRejects = acks.some(({ rejected }) => rejected !== undefined)
-  const hasAppends = messages.some(({ attributes }) => attributes?.stream !== undefined)
-  return {
-    builder,
-    messages: messages.length,
-    keys,
-    hasMaxAttempts: messages.some(({ attributes }) => attributes?.maxAttempts !== undefined),
-    hasDedupMode: messages.some(({ attributes }) => attributes?.dedupMode),
-    newFeature: hasRejects ? "'reject'" : hasAppends ? 'streams' : undefined,
-    decided,
-  }
+  return { builder, messages: messages.length, keys, decided }
 }
 
 export class PendingTransaction extends PendingCall<TransactionResult> implements Outgoing {

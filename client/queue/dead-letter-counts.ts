@@ -5,13 +5,11 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { QueueFigures } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { readAllPages } from '../request/all-pages.ts'
-import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
 
 /** One result of `client.deadLetterCounts`: the number of dead letters in one queue with one origin and one reason. */
@@ -23,12 +21,7 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
 const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
 
-export async function countDeadLetters(
-  session: Session,
-  timeoutMs: number,
-  options: CallOptions,
-): Promise<LocatedDeadLetterCount[]> {
-  await session.machineVersion.until(featureVersions.deadLetters, 'dead letters', timeoutMs, options.signal)
+export async function countDeadLetters(session: Session, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
   const queues = await listQueues(session, options)
   const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
   // Also query the dead-letter queues named in settings. A user may read its dead letters in a queue it cannot list.
@@ -72,7 +65,7 @@ async function listQueues({ requests }: Session, options: CallOptions): Promise<
   const filled: QueueFigures[] = []
   for (let offset = 0; filled.length === offset; offset += PAGE_ROWS) {
     const page = { sort: 'ready', descending: true, offset, max: PAGE_ROWS }
-    const { queues } = await optionalQuery(requests, 'queuePage', page, options.signal)
+    const { queues } = await requests.query('queuePage', page, { signal: options.signal })
     filled.push(...queues.filter(({ ready }) => ready > 0))
   }
   return filled

@@ -1,7 +1,6 @@
 /** Finds a message by its id. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type {
   FoundMessage,
   FoundPublish,
@@ -65,15 +64,13 @@ export async function findMessage(
   id: string,
   signal: AbortSignal | undefined,
   session: Session,
-  timeoutMs: number,
 ): Promise<MessageWhereabouts> {
-  const { machineVersion, settles } = session
-  await machineVersion.until(featureVersions.find, "'find'", timeoutMs, signal)
+  const { settles } = session
   const publish = readPublishId(id, settles.idPrefix)
   if (publish === undefined)
     return resultOf(await findCopies(readId(id, settles.idPrefix), signal, session), settles.idPrefix)
   let all: FoundMessage = { copies: [] }
-  for (const message of await messagesOfPublish(publish, signal, session, timeoutMs)) {
+  for (const message of await messagesOfPublish(publish, signal, session)) {
     const found = await findCopies(message, signal, session)
     all = { ...found, ...all, copies: [...all.copies, ...found.copies] }
   }
@@ -90,15 +87,8 @@ export function readPublishId(id: unknown, prefix: string): PublishSearch | unde
 export async function messagesOfPublish(
   { id, from: start }: PublishSearch,
   signal: AbortSignal | undefined,
-  { machineVersion, requests }: Session,
-  timeoutMs: number,
+  { requests }: Session,
 ): Promise<FoundPublish['messages']> {
-  await machineVersion.until(
-    featureVersions.findByPublishId,
-    'the search for the id of an SNS publish',
-    timeoutMs,
-    signal,
-  )
   for (let from = start; ; ) {
     const found = (await requests.query(
       'find',

@@ -98,16 +98,7 @@ export async function sendFlow(
   if (builder.length > limits.frameBytesMax) throw tooLarge(`${limits.frameBytesMax} bytes`)
   if (queues.size > limits.frameTopicsMax) throw tooLarge(`${limits.frameTopicsMax} queues`)
   const keys = jobs.flatMap(({ job }) => job.key ?? [])
-  const hasDedupMode = jobs.some(({ job }) => job.dedupUntil !== undefined)
-  const content = {
-    builder,
-    messages: jobs.length,
-    keys,
-    isFlow: true,
-    hasDedupMode,
-    newFeature: undefined,
-    decided() {},
-  }
+  const content = { builder, messages: jobs.length, keys, isFlow: true, decided() {} }
   const result = await session.publisher.transact(content, options, allValid(validations))
   const id = result.ids[0]!
   return 'duplicate' in result ? { id, ids: [id], duplicate: true } : { id, ids: result.ids }

@@ -1,7 +1,6 @@
 /** Reads the results and the progress of a queue's jobs. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
@@ -101,7 +100,6 @@ export class JobQueries {
   async list(options: JobsOptions | undefined): Promise<Job[]> {
     rejectUnknown('jobs', options, ['max', 'signal'])
     const max = integer('max', options?.max, LISTED_BY_DEFAULT, LISTED_JOBS_MAX)
-    await this.#untilSupported(this.#settings.publishTimeoutMs, options?.signal)
     const jobs = await this.#query('jobs', { max }, options?.signal)
     const unreadable = ({ result: _, progress: __, ...job }: Job): Job => ({ ...job, omitted: 'unreadable' })
     return await Promise.all(jobs.map((job) => this.#validated(job).catch(() => unreadable(job))))
@@ -109,7 +107,6 @@ export class JobQueries {
 
   async get(id: MessageSelector, options: CallOptions | undefined): Promise<Job | undefined> {
     rejectUnknown('job', options, ['signal'], 'second')
-    await this.#untilSupported(this.#settings.publishTimeoutMs, options?.signal)
     const job = isDedupId(id)
       ? await this.#withDedupId(id.dedupId, options?.signal, this.#settings.publishTimeoutMs)
       : (await this.#query('job', { message: this.#read(id) }, options?.signal))[0]
@@ -119,12 +116,11 @@ export class JobQueries {
   /** A long poll lasts only a few seconds, so it is repeated until the deadline, also through an outage. */
   async result(selector: MessageSelector, options: ResultOptions | undefined): Promise<unknown> {
     rejectUnknown('result', options, ['timeoutMs', 'signal'], 'second')
-    const { requestTimeoutMs, publishTimeoutMs } = this.#settings
+    const { requestTimeoutMs } = this.#settings
     const { clock } = this.#session
     const signal = options?.signal
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, requestTimeoutMs)
     const deadlineMs = clock.now() + timeoutMs
-    await this.#untilSupported(Math.min(timeoutMs, publishTimeoutMs), signal)
     let cause: MeshError | undefined
     let isRepeated = false
     let id = selector
@@ -153,9 +149,8 @@ export class JobQueries {
 
   async flowOf(id: string, options: CallOptions | undefined): Promise<FlowStatus | undefined> {
     rejectUnknown('flowOf', options, ['signal'], 'second')
-    const { machineVersion, settles } = this.#session
+    const { settles } = this.#session
     const signal = options?.signal
-    await machineVersion.until(featureVersions.flows, 'flows', this.#settings.publishTimeoutMs, signal)
     const job = { ...this.#read(id), queue: this.queue, idPrefix: settles.idPrefix }
     return await readFlow(this.#consistently(signal), job)
   }
@@ -163,7 +158,7 @@ export class JobQueries {
   /** Returns a job's state in its flow. The cluster keeps the states of ended jobs until the whole flow ends. */
   async stateInFlow(id: string, signal: AbortSignal | undefined): Promise<StateInFlow | undefined> {
     const { idPrefix } = this.#session.settles
-    if (!this.#session.machineVersion.isInForce(featureVersions.flows) || readPublishId(id, idPrefix)) return undefined
+    if (readPublishId(id, idPrefix)) return undefined
     return await readStateInFlow(this.#consistently(signal), { ...this.#read(id), queue: this.queue, idPrefix })
   }
 
@@ -194,12 +189,6 @@ export class JobQueries {
 
   async #withDedupId(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<Job | undefined> {
     const messages = [{ dedupId: checkText('dedupId', dedupId) }]
-    await this.#session.machineVersion.until(
-      featureVersions.resultsByDedupId,
-      'the search for results by dedupId',
-      timeoutMs,
-      signal,
-    )
     const jobs = await this.#query('job', { messages }, signal, timeoutMs)
     if (jobs.length <= 1) return jobs[0]
     const problem = `several jobs of the queue '${this.queue}' have the dedupId '${dedupId}'`
@@ -220,10 +209,6 @@ export class JobQueries {
     const read = readId(id, this.#session.settles.idPrefix)
     if (Number.isSafeInteger(read.session) && Number.isSafeInteger(read.sequence)) return read
     throw new MeshError('Validation', `'${id}' is not the id of a message`)
-  }
-
-  #untilSupported(timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {
-    return this.#session.machineVersion.until(featureVersions.jobResults, 'job results', timeoutMs, signal)
   }
 
   async #query(

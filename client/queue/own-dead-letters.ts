@@ -28,7 +28,6 @@ export async function changeDeadLetters(
   queue: string,
   options: Options,
   session: Session,
-  timeoutMs: number,
   change: Change,
 ): Promise<number> {
   checkQueueName(queue)
@@ -39,7 +38,7 @@ export async function changeDeadLetters(
     return count
   }
   if (origin !== undefined) throw new MeshError('Validation', `${call} takes own or origin, not both`)
-  const counts = await countDeadLetters(session, timeoutMs, { signal })
+  const counts = await countDeadLetters(session, { signal })
   const holders = new Set(counts.filter(isFrom(queue, options)).map(({ deadLetterQueue }) => deadLetterQueue))
   // Without dead letters, report a wrong name or a missing permission. A deleted queue may still have dead letters.
   if (holders.size === 0) await session.requests.query('queue', { name: queue, consistent: true }, { signal })

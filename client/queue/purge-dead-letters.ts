@@ -1,7 +1,6 @@
 /** Implements `queue.purgeDeadLetters`. One command deletes a bounded number of dead letters, so it sends several. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 import { changeDeadLetters, type OwnDeadLetters } from './own-dead-letters.ts'
@@ -22,7 +21,7 @@ export async function purgeDeadLetters(
   rejectUnknown('purgeDeadLetters', options, ['own', 'origin', 'reason', 'signal'])
   const given = options ?? {}
   const filter = readFilter(given)
-  return await changeDeadLetters('purgeDeadLetters', queue, given, session, timeoutMs, (holder, origin) =>
+  return await changeDeadLetters('purgeDeadLetters', queue, given, session, (holder, origin) =>
     purgeIn(holder, { ...filter, ...defined({ origin }) }, given.signal, session, timeoutMs),
   )
 }
@@ -34,7 +33,6 @@ async function purgeIn(
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
-  await session.machineVersion.until(featureVersions.purgeDeadLetters, "'purgeDeadLetters'", timeoutMs, signal)
   const counts = await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })
   // If the caller names an origin queue, send a purge command even if no dead letters from that queue are visible. The
   // cluster can then report a missing permission.

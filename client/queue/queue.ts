@@ -1,15 +1,12 @@
 /** The handle of a queue: its commands, messages and stats. The handle itself has no state. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DeadLetterCount, QueryAnswer, QueryKind, QueryRequest, QueueConsumer } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
-import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import {
   type FixedSettings,
-  type QueueSettingName,
   type QueueSettings,
   queueSettings,
   type SettingChanges,
@@ -18,7 +15,7 @@ import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import { aborted, type CallOptions } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import type { Settings } from '../base/connect-options.ts'
-import { integer } from '../base/option-values.ts'
+import { flag, integer } from '../base/option-values.ts'
 import { deeplyDefined, rejectUnknown } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
 import type { FlowStatus } from '../message/flow-reads.ts'
@@ -29,7 +26,6 @@ import type { Exactly } from '../message/topic.ts'
 import { type BatchResult, type PublishBatchOptions, publishBatch, type SendBatchMessage } from '../publish/batch.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { PublishOptions } from '../publish/publish-options.ts'
-import { optionalQuery } from '../request/optional-query.ts'
 import { closedError, type Session } from '../session.ts'
 import { HandlerSubscription } from '../subscribe/handler-subscription.ts'
 import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
@@ -42,7 +38,7 @@ import { type PeekOptions, readPeekOptions, Stored, type StoredMessage } from '.
 import { type PurgeDeadLettersOptions, purgeDeadLetters } from './purge-dead-letters.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { type ResumedFlow, resumeFlow } from './resume-flow.ts'
-import { checkSetting, withDifferences } from './settings-diff.ts'
+import { checkSetting, untilSettingsApply } from './setting-checks.ts'
 import {
   type MessageSelector,
   type RemoveOptions,
@@ -99,7 +95,7 @@ export const STATS_OPTIONS: readonly (keyof StatsOptions)[] = ['consistent', 'si
  * need not be awaited: a failure is then logged.
  *
  * Every call rejects with `Validation` for an invalid name or option, and with `Forbidden` if the user lacks the
- * permission. Changes wait for the client's `publishTimeoutMs`, and queries for its `requestTimeoutMs`. A call that
+ * permission. Changes wait for the client's `publishTimeoutMs`, and queries for its `requestTimeoutMs`. A setting that
  * needs a newer release waits for a rolling upgrade to finish, and rejects with `Unsupported` at the deadline.
  *
  * Consumers get a `T`. Publishers pass a `Given`, which is another type only if the schema transforms values. The
@@ -165,10 +161,7 @@ export class Queue<
    * `maxPriority` and `amqp` cannot change: another value rejects with `Precondition`, which names the difference.
    */
   declare(settings?: QueueChanges, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited(
-      'declare',
-      this.#declare(settings ?? {}, this.#session.signalOf('declare', options, { tolerates: 'all' })),
-    )
+    return this.#session.allowUnawaited('declare', this.#declare(settings ?? {}, options))
   }
 
   /**
@@ -219,36 +212,24 @@ export class Queue<
    * Binds the queue to a pattern: from now on it gets the messages of matching topics. Rejects with `NotFound` if there
    * is no such queue, and with `LimitExceeded` beyond 50,000 bindings.
    */
-  bind(pattern: string): Promise<void>
-  /** Binds the queue to a pattern, with a `signal` that can abort the call. */
-  bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited(
-      'bind',
-      this.#bind(pattern, this.#session.signalOf('bind', options, { tolerates: 'all' })),
-    )
+    return this.#session.allowUnawaited('bind', this.#bind(pattern, options))
   }
 
   /**
    * Removes a binding. Messages that are already in the queue stay. Also resolves if there is no such binding or queue.
    */
-  unbind(pattern: string): Promise<void>
-  /** Removes a binding, with a `signal` that can abort the call. */
-  unbind(pattern: string, options: CallOptions): Promise<void>
   unbind(pattern: string, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited('unbind', this.#unbind(pattern, options))
   }
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
-  delete(): Promise<void>
-  /** Deletes the queue, with a `signal` that can abort the call. */
-  delete(options: CallOptions): Promise<void>
   delete(options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited('delete', this.#delete(options))
   }
 
   async #delete(options: CallOptions | undefined): Promise<void> {
-    const signal = this.#session.signalOf('delete', options)
+    const signal = rejectUnknown('delete', options)
     if (!signal?.aborted) this.#session.ownBindings.forget(this.name)
     await unlessAbsent(this.#command({ type: 'deleteQueue', queue: this.name }, signal))
   }
@@ -260,7 +241,7 @@ export class Queue<
   async purge(options?: CallOptions): Promise<Purged> {
     const signal = rejectUnknown('purge', options, ['signal'])
     const command = { type: 'purgeQueue', queue: this.name } as const
-    return (await this.#operate("'purge' of queues", command, signal)) as unknown as Purged
+    return (await this.#command(command, signal)) as unknown as Purged
   }
 
   /**
@@ -272,16 +253,12 @@ export class Queue<
     rejectUnknown('pause', options, ['forMs', 'signal'])
     const { forMs, signal } = options ?? {}
     const time = forMs === undefined ? {} : { forMs: integer('forMs', forMs, 1, limits.ageMsMax) }
-    await this.#operate("'pause' of queues", { type: 'pauseQueue', queue: this.name, ...time }, signal)
+    await this.#command({ type: 'pauseQueue', queue: this.name, ...time }, signal)
   }
 
   /** Ends a pause. Also resolves if the queue is not paused. Rejects with `NotFound` if there is no such queue. */
   async resume(options?: CallOptions): Promise<void> {
-    await this.#operate(
-      "'resume' of queues",
-      { type: 'resumeQueue', queue: this.name },
-      this.#session.signalOf('resume', options, { tolerates: 'all' }),
-    )
+    await this.#command({ type: 'resumeQueue', queue: this.name }, rejectUnknown('resume', options))
   }
 
   /**
@@ -303,8 +280,8 @@ export class Queue<
    */
   async stats(options?: StatsOptions): Promise<QueueStats> {
     checkQueueName(this.name)
-    const signal = this.#session.signalOf('stats', options, { known: STATS_OPTIONS, tolerates: 'values' })
-    const consistent = options?.consistent ?? false
+    const signal = rejectUnknown('stats', options, STATS_OPTIONS)
+    const consistent = flag('consistent', options?.consistent, false)
     return await this.#session.requests.query('queue', { name: this.name, consistent }, { signal })
   }
 
@@ -314,7 +291,7 @@ export class Queue<
    */
   async peek(options?: PeekOptions): Promise<StoredMessage<T>[]> {
     const { signal, ...query } = readPeekOptions(options)
-    const rows = await this.#query('peek', "'peek'", query, signal)
+    const rows = await this.#query('peek', query, signal)
     const { idPrefix } = this.#session.settles
     const messages = rows.map((row) => new Stored(row, idPrefix))
     return (await validated(messages, this.#schema)) as StoredMessage<Body>[]
@@ -350,8 +327,7 @@ export class Queue<
   async remove(id: MessageSelector, options?: RemoveOptions): Promise<boolean> {
     if (await this.#singleMessages().remove(id, options)) return true
     const { origin, reason, signal } = options || {}
-    if ((origin ?? reason) !== undefined || !this.#session.machineVersion.isInForce(featureVersions.resumedFlows))
-      return false
+    if ((origin ?? reason) !== undefined) return false
     // Ignore a missing permission here. A user may remove its own dead letters from a queue that it cannot read.
     const job = isDedupId(id) ? (await this.status(id, { signal }).catch(unlessInvisible))?.id : id
     const holder = job && (await this.#jobs().holderOfFailedParent(job, signal).catch(unlessInvisible))
@@ -434,7 +410,7 @@ export class Queue<
    */
   async inFlight(options?: InFlightOptions): Promise<HeldMessage[]> {
     const { max, signal } = readInFlightOptions(options)
-    const rows = await this.#query('inFlight', "'inFlight'", { max }, signal)
+    const rows = await this.#query('inFlight', { max }, signal)
     const { idPrefix } = this.#session.settles
     return rows.map((row) => heldMessage(row, idPrefix))
   }
@@ -446,22 +422,14 @@ export class Queue<
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return await optionalQuery(
-      this.#session.requests,
-      'consumers',
-      query,
-      this.#session.signalOf('consumers', options, { tolerates: 'all' }),
-    )
+    return await this.#session.requests.query('consumers', query, {
+      signal: rejectUnknown('consumers', options),
+    })
   }
 
   /** Counts the dead letters in this queue by origin and reason. Rejects with `NotFound` if there is no such queue. */
   async deadLetterCounts(options?: CallOptions): Promise<DeadLetterCount[]> {
-    return await this.#query(
-      'deadLetters',
-      'dead letters',
-      {},
-      this.#session.signalOf('deadLetterCounts', options, { tolerates: 'all' }),
-    )
+    return await this.#query('deadLetters', {}, rejectUnknown('deadLetterCounts', options))
   }
 
   /**
@@ -517,65 +485,28 @@ export class Queue<
     return HandlerSubscription.start(settings, handler, this.#session.context())
   }
 
-  async #declare(options: QueueChanges, signal: AbortSignal | undefined): Promise<void> {
+  async #declare(options: QueueChanges, callOptions: CallOptions | undefined): Promise<void> {
+    const signal = rejectUnknown('declare', callOptions)
     rejectUnknown('declare', options, Object.keys(queueSettings))
     const settings: QueueChanges = deeplyDefined({ ...options })
-    const names = Object.keys(settings) as QueueSettingName[]
-    const version = Math.max(0, ...names.map((name) => queueSettings[name].machineVersion))
-    const { machineVersion } = this.#session
-    if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(featureVersions.queueConfiguration)) {
-      return this.#configure(settings, Math.max(version, featureVersions.queueConfiguration), signal)
-    }
-    // The cluster may still run release 0.1.0, which has only the command `declareQueue`. That command cannot change
-    // settings, and fails if the existing queue has other settings. An omitted setting counts as its default.
-    try {
-      await this.#command({ type: 'declareQueue', queue: this.name, ...settings }, signal)
-    } catch (error) {
-      if (!(error instanceof MeshError) || error.code !== 'Precondition') throw error
-      throw await withDifferences(error, this.name, settings, () => {
-        return this.stats({ consistent: true, ...(signal === undefined ? {} : { signal }) })
-      })
-    }
-  }
-
-  async #configure(settings: QueueChanges, version: number, signal: AbortSignal | undefined): Promise<void> {
     checkQueueName(this.name)
     for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
-    const names = Object.keys(settings).join("', '")
-    const { machineVersion } = this.#session
-    const { publishTimeoutMs } = this.#settings
-    const leftMs = machineVersion.isInForce(version)
-      ? publishTimeoutMs
-      : await machineVersion.until(version, `support for '${names}'`, publishTimeoutMs, signal)
-    await this.#command({ type: 'configureQueue', queue: this.name, settings }, signal, leftMs)
+    const waiting = untilSettingsApply(this.#session, Object.keys(settings), this.#settings.publishTimeoutMs, signal)
+    await this.#command({ type: 'configureQueue', queue: this.name, settings }, signal, waiting && (await waiting))
   }
 
-  /** Sends a linearizable query about this queue, once the cluster's machine version supports it. */
+  /** Sends a linearizable query about this queue. */
   async #query<Kind extends QueryKind>(
     what: Kind,
-    feature: string,
     fields: QueryRequest<Kind>,
     signal: AbortSignal | undefined,
   ): Promise<QueryAnswer<Kind>> {
     checkQueueName(this.name)
-    const { machineVersion, requests } = this.#session
-    await machineVersion.until(featureVersions.deadLetters, feature, this.#settings.publishTimeoutMs, signal)
-    return await requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
+    return await this.#session.requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
   }
 
-  async #operate(feature: string, command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
-    checkQueueName(this.name)
-    const { publishTimeoutMs } = this.#settings
-    const leftMs = await this.#session.machineVersion.until(
-      featureVersions.queueOperations,
-      feature,
-      publishTimeoutMs,
-      signal,
-    )
-    return await this.#command(command, signal, leftMs)
-  }
-
-  async #bind(pattern: string, signal: AbortSignal | undefined): Promise<void> {
+  async #bind(pattern: string, options: CallOptions | undefined): Promise<void> {
+    const signal = rejectUnknown('bind', options)
     checkPattern(pattern)
     if (signal?.aborted) throw aborted(signal, 'not-applied')
     const send = () => this.#command({ type: 'bind', queue: this.name, pattern }, signal)
@@ -583,7 +514,7 @@ export class Queue<
   }
 
   async #unbind(pattern: string, options: CallOptions | undefined): Promise<void> {
-    const signal = this.#session.signalOf('unbind', options)
+    const signal = rejectUnknown('unbind', options)
     checkOldPattern(pattern)
     const send = () => unlessAbsent(this.#command({ type: 'unbind', queue: this.name, pattern }, signal))
     await this.#session.ownBindings.remove(this.name, pattern, send)

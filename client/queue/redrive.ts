@@ -4,7 +4,6 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import type { RedriveStats } from '../../wire/model/queue-stats.ts'
@@ -85,13 +84,11 @@ export async function redrive(
 ): Promise<number> {
   rejectUnknown('redrive', options, REDRIVE_OPTIONS)
   checkQueueName(queue)
-  const { to, onChildFailure, onProgress, signal } = options
+  const { to, onChildFailure, onProgress } = options
   if (to !== undefined) checkQueueName(to)
   const continuesParents = onChildFailure === undefined ? undefined : true
-  if (continuesParents) {
-    if (onChildFailure !== 'continue') throw new MeshError('Validation', "onChildFailure of redrive must be 'continue'")
-    await session.machineVersion.until(featureVersions.resumedFlows, "'onChildFailure' of redrive", timeoutMs, signal)
-  }
+  if (continuesParents && onChildFailure !== 'continue')
+    throw new MeshError('Validation', "onChildFailure of redrive must be 'continue'")
   // Check with `in`, so that `ids: undefined` is rejected and does not move all dead letters by mistake.
   const hasIds = 'ids' in options
   if (hasIds && options.perSecond !== undefined)
@@ -99,7 +96,7 @@ export async function redrive(
   if (hasIds && !Array.isArray(options.ids))
     throw new MeshError('Validation', 'ids must be a list of message ids; omit it to redrive all dead letters')
   const fields = { ...readFilter(options), ...defined({ to, continuesParents }), ...rateOf(options) }
-  return await changeDeadLetters('redrive', queue, options, session, timeoutMs, (holder, origin, before) => {
+  return await changeDeadLetters('redrive', queue, options, session, (holder, origin, before) => {
     const part = { ...options, origin, onProgress: onProgress && ((moved: number) => onProgress(before + moved)) }
     if (hasIds) return new SingleMessageCall(holder, session, timeoutMs).redrive(options.ids!, part, continuesParents)
     const command = { type: 'redrive', queue: holder, ...fields, ...defined({ origin }), mayStop: true } as const
@@ -129,19 +126,14 @@ async function transfer(
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
-  const { type, queue } = command
-  const [version, feature] =
-    'unread' in command
-      ? [featureVersions.unreadMessages, 'moving unread messages']
-      : [featureVersions.redrive, `'${type}'`]
-  const leftMs = await session.machineVersion.until(version, feature, timeoutMs, signal)
+  const { queue } = command
   const end = (redrive: number) =>
     session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})
   const onResult: OnResult = ({ redrive }, isLate) => {
     // If the call has already failed, stop the redrive that the cluster has just started. No caller is watching it.
     if (isLate) void end(redrive as number)
   }
-  const result = await session.publisher.command(command, leftMs, onResult, signal)
+  const result = await session.publisher.command(command, timeoutMs, onResult, signal)
   const id = result.redrive as number
   try {
     return await follow(queue, id, session, perSecond !== undefined, onProgress, signal)

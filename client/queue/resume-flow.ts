@@ -1,7 +1,6 @@
 /** Implements `queue.resumeFlow`. One command redrives a bounded number of jobs, so it may send several. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { jobsOf } from '../message/flow-reads.ts'
 import type { Session } from '../session.ts'
 import { readId } from './find.ts'
@@ -28,7 +27,6 @@ export async function resumeFlow(
   signal: AbortSignal | undefined,
 ): Promise<ResumedFlow> {
   const { queue } = jobs
-  await session.machineVersion.until(featureVersions.resumedFlows, "'resumeFlow'", timeoutMs, signal)
   const root = id === undefined ? undefined : await jobs.flowOf(id, signal && { signal })
   if (root === undefined)
     throw new MeshError('NotFound', `the queue '${queue}' has no such job in a flow, or the flow has ended`)

@@ -5,12 +5,12 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishSearch, QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { MessagePage, MessageRef, QueuedMessage } from '../../wire/model/queued-message.ts'
+import { aborted } from '../base/abort.ts'
 import { flag } from '../base/option-values.ts'
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -77,10 +77,8 @@ export class SingleMessageCall {
 
   async list(options: ListOptions | undefined): Promise<{ messages: Listed[]; next: string | undefined }> {
     const fields = readListOptions(options)
-    await this.#begin("'list' of messages", options)
-    const { messages, next, isNewestFirst } = await this.#query('list', fields)
-    if (fields.descending && !isNewestFirst)
-      throw new MeshError('Unsupported', "the node is of an older release, which has no 'newestFirst'")
+    this.#begin(options)
+    const { messages, next } = await this.#query('list', fields)
     return { messages: messages.map((row) => new Listed(row, this.#session.settles.idPrefix)), next }
   }
 
@@ -114,13 +112,6 @@ export class SingleMessageCall {
   async remove(selector: MessageSelector, options: RemoveOptions | undefined): Promise<boolean> {
     let fields = await this.#beginWith('remove', selector, options, ['abortRunning'])
     const abortsRunning = flag('abortRunning', options?.abortRunning, false)
-    if (abortsRunning)
-      await this.#session.machineVersion.until(
-        featureVersions.resumedFlows,
-        "'abortRunning'",
-        this.#timeoutMs,
-        this.#signal,
-      )
     const [ref] = fields.messages as [MessageRef]
     let removed = 0
     for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
@@ -138,10 +129,6 @@ export class SingleMessageCall {
         continue
       }
       if (rows.length === 0) return removed > 0
-      if (rows.some(isUnread)) {
-        const feature = "'remove' of a message that its group has not read yet"
-        await this.#session.machineVersion.until(featureVersions.unreadMessages, feature, this.#timeoutMs, this.#signal)
-      }
       const id = idOf(rows[0]!)
       // Retries select the message by its id, because its dedupId may belong to another message by then.
       fields = { ...fields, messages: [id] }
@@ -216,7 +203,7 @@ export class SingleMessageCall {
     const { to, onProgress } = options
     const filter = readFilter(options)
     const refs = ids.map((id) => this.#refOf('redrive', id))
-    await this.#begin("'redrive' of single messages", options)
+    this.#begin(options)
     // Resolve all dedupIds first. If one matches several messages, the call then fails before anything is moved.
     const chosen = new Map<string, MessageId>()
     for (const ref of refs) {
@@ -244,10 +231,10 @@ export class SingleMessageCall {
     throw new MeshError('QueueFull', problem, { outcome: moved > 0 ? 'applied' : 'not-applied', moved })
   }
 
-  async #begin(feature: string, options: SingleMessageOptions | undefined): Promise<void> {
+  #begin(options: SingleMessageOptions | undefined): void {
     checkQueueName(this.#queue)
     this.#signal = options?.signal
-    await this.#session.machineVersion.until(featureVersions.singleMessages, feature, this.#timeoutMs, this.#signal)
+    if (this.#signal?.aborted) throw aborted(this.#signal, 'not-applied')
   }
 
   /** Prepares a call on one message, and returns the fields of the query that locates the message. */
@@ -259,13 +246,13 @@ export class SingleMessageCall {
   ): Promise<Fields> {
     rejectUnknown(call, options, ['origin', 'reason', 'signal', ...more], 'second')
     const [ref, filter] = [this.#refOf(call, selector), readFilter(options || {})]
-    await this.#begin(`'${call}' of single messages`, options)
+    this.#begin(options)
     return { messages: await this.#resolve(ref), ...filter }
   }
 
   /** Resolves the id of an SNS publish to the messages that it stored. Any other reference is returned unchanged. */
   async #resolve(ref: MessageRef | PublishSearch): Promise<readonly MessageRef[]> {
-    return 'from' in ref ? await messagesOfPublish(ref, this.#signal, this.#session, this.#timeoutMs) : [ref]
+    return 'from' in ref ? await messagesOfPublish(ref, this.#signal, this.#session) : [ref]
   }
 
   #refOf(call: string, selector: MessageSelector): MessageRef | PublishSearch {

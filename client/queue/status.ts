@@ -68,7 +68,7 @@ export async function statusOf(
     }
   } else if (typeof selector === 'string' && !('drop' in deadLetter)) {
     // A republished dead letter may be in any queue, so search all queues. That needs an id, and not a `dedupId`.
-    const { copies } = await findMessage(selector, signal, session, publishTimeoutMs)
+    const { copies } = await findMessage(selector, signal, session)
     const record = copies.map(({ deadLetters }) => deadLetters[0]).find((each) => each?.queue === name)
     if (record !== undefined) return failedStatus(selector, record)
   }

@@ -11,7 +11,7 @@ import { checkQueueName, checkStreamName, checkTopic } from '../../wire/model/na
 import { bindOnAccess } from '../base/bound-methods.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { callersTrace } from '../base/handler-context.ts'
-import { isOptions, rejectUnknown } from '../base/options.ts'
+import { isOptions, rejectUnknown, warnOfUnknown } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { Delivery } from '../message/delivery.ts'
 import { encodeChecked } from '../message/encode.ts'
@@ -133,7 +133,7 @@ class Collector implements Transaction {
 
   /** Ignores `options` if it is not an options object, as in `messages.forEach(tx.ack)`. */
   ack(message: Message, options?: Pick<AckOptions, 'result'>): void {
-    this.#session.signalOf('ack', options, { known: ['result'], tolerates: 'all' })
+    warnOfUnknown('ack', options, ['result'], this.#settings.logger)
     const settlement = acceptedWith(isOptions(options) ? options.result : undefined)
     this.#acks.push(this.#enlist(message, 'acknowledges', settlement))
   }

@@ -4,7 +4,6 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
@@ -77,11 +76,6 @@ export class RawClient {
 
   get session(): number {
     return this.#context.identity.session
-  }
-
-  /** The longest `ttlMs` that a message may have. A frame with a longer one would end the session. */
-  get ttlMsMax(): number {
-    return this.#session.machineVersion.isUsable(featureVersions.longTtl) ? limits.ttlMsMax : limits.ageMsMax
   }
 
   /** Resolves when this machine version is in force. Rejects with Unsupported at the command deadline. */

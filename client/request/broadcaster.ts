@@ -5,13 +5,12 @@
 
 import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { type BroadcastCall, type BroadcastNotice, broadcastRowBytes } from '../../wire/frames/broadcast.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
-import { onAbort } from '../base/abort.ts'
+import { aborted, onAbort } from '../base/abort.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import type { Message } from '../message/message.ts'
@@ -84,8 +83,6 @@ export class Broadcaster {
   async send(topic: string, body: unknown, options: BroadcastOptions | undefined): Promise<number> {
     checkTopic(topic)
     const message = encodeRequestOrReply(body, options)
-    // This wait keeps broadcasts in order, because waiting calls resume in the order in which they were made.
-    await this.#context.machineVersion.until(featureVersions.broadcasts, 'broadcast', this.#context.commandTimeoutMs)
     if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
     return await this.#call(['send', ++this.#lastNumber, topic, message])
   }
@@ -94,12 +91,7 @@ export class Broadcaster {
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'listen needs a function for its messages')
     const { signal } = options
-    await this.#context.machineVersion.until(
-      featureVersions.broadcasts,
-      'listen',
-      this.#context.commandTimeoutMs,
-      signal,
-    )
+    if (signal?.aborted) throw aborted(signal, 'not-applied')
     const number = ++this.#lastNumber
     const listener = new ActiveListener(pattern, handler, options, this.#context, async () => {
       if (this.#listeners.delete(number)) await this.#call(['unlisten', number]).catch(() => {})

@@ -269,6 +269,8 @@ export class Requester {
   answered({ id, code, message, value }: Answer): void {
     const waiting = this.#take(id)
     if (code === undefined) waiting?.resolve(value as never)
+    else if (code === 'Protocol' && message?.startsWith('there is no query '))
+      waiting?.reject(new MeshError('Unsupported', `${message} in the release of this node: upgrade the node`))
     else waiting?.reject(meshErrorOf(code, message))
   }
 
@@ -330,8 +332,7 @@ export class Requester {
 
   /**
    * Tells the node to forget aborted requests, which frees its capacity for new ones. To do so, this method prepends a
-   * row for each aborted request, with its number, an empty topic and no timeout. An older node rejects such rows, and
-   * the client ignores those rejections.
+   * row for each aborted request, with its number, an empty topic and no timeout.
    */
   #withWithdrawn(requests: readonly RequestItem[]): readonly RequestItem[] {
     if (this.#withdrawn.length === 0) return requests

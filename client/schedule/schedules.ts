@@ -1,5 +1,4 @@
 /** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
-import { featureVersions } from '../../wire/features.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { scheduleIdProblem } from '../../wire/model/schedule.ts'
@@ -25,7 +24,6 @@ export class Schedules {
     const { definition, validation } = readSchedule(id, rule, message)
     const deadlineMs = clock.now() + this.#timeoutMs
     if (validation !== undefined) await awaitValidation(validation, clock, this.#timeoutMs, signal)
-    await this.#untilSupported(signal, deadlineMs - clock.now())
     const { cron, timeZone } = definition
     // Have the node check that the cron expression is valid and ever due. The state machine would store any text.
     if (cron !== undefined) await requests.query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
@@ -51,7 +49,6 @@ export class Schedules {
   }
 
   async #list(fields: QueryRequest<'schedules'>, signal: Signal): Promise<Schedule[]> {
-    await this.#untilSupported(signal)
     const { requests, settles } = this.#session
     const all: Schedule[] = []
     let after: string | undefined
@@ -66,12 +63,7 @@ export class Schedules {
 
   async #command(type: 'removeSchedule' | 'runSchedule', id: string, signal: Signal): Promise<Result> {
     checkId(id)
-    const leftMs = await this.#untilSupported(signal)
-    return await this.#session.publisher.command({ type, schedule: id }, leftMs, undefined, signal)
-  }
-
-  #untilSupported(signal: Signal, timeoutMs = this.#timeoutMs): Promise<number> {
-    return this.#session.machineVersion.until(featureVersions.schedules, 'schedules', timeoutMs, signal)
+    return await this.#session.publisher.command({ type, schedule: id }, this.#timeoutMs, undefined, signal)
   }
 }
 

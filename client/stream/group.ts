@@ -10,7 +10,7 @@ import { deeplyDefined, rejectUnknown } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import { Queue, type QueueChanges, type StatsOptions } from '../queue/queue.ts'
-import { checkSetting } from '../queue/settings-diff.ts'
+import { checkSetting } from '../queue/setting-checks.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from './page-source.ts'
 import { type ReadFrom, startOf } from './read-options.ts'
@@ -95,10 +95,7 @@ export class Group<
    * with `NotFound` if there is no such stream, and with `Precondition` if another queue has the group's name.
    */
   override declare(settings?: GroupOptions, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited(
-      'declare',
-      this.#declare(settings ?? {}, this.#session.signalOf('declare', options, { tolerates: 'all' })),
-    )
+    return this.#session.allowUnawaited('declare', this.#declare(settings ?? {}, options))
   }
 
   /**
@@ -134,7 +131,7 @@ export class Group<
   }
 
   async #delete(options: CallOptions | undefined): Promise<void> {
-    const signal = this.#session.signalOf('delete', options)
+    const signal = rejectUnknown('delete', options)
     const stats = await this.stats({ consistent: true, signal }).catch((error: MeshError) => {
       // Continue if the stats are unavailable, because a user may be allowed to delete a queue but not to see it.
       if (error.code !== 'NotFound' && error.code !== 'Forbidden') throw error
@@ -147,7 +144,8 @@ export class Group<
     return new MeshError('Precondition', `the queue '${this.name}' is not a group of a stream`)
   }
 
-  async #declare(options: GroupOptions, signal: AbortSignal | undefined): Promise<void> {
+  async #declare(options: GroupOptions, callOptions: CallOptions | undefined): Promise<void> {
+    const signal = rejectUnknown('declare', callOptions)
     rejectUnknown('declare', options, ['start', 'match', ...Object.keys(queueSettings)])
     checkQueueName(this.name)
     const { start = 'first', match: patterns, ...others } = options

@@ -1,7 +1,6 @@
 /** Fetches a stream reader's messages, one page per query, from the node to which the client is connected. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import {
   endsOf,
@@ -66,8 +65,7 @@ export class PageSource {
 
   async open(): Promise<Opening> {
     const { start, follow } = this.#read
-    const { machineVersion, settles } = this.#session
-    await machineVersion.until(featureVersions.streams, 'streams', this.#settings.publishTimeoutMs, this.#signal)
+    const { settles } = this.#session
     const query = { consistent: true, countWaitMs: 0, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
     const info = await this.#query('stream', query)
     const { identity, partitions } = info

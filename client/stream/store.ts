@@ -106,7 +106,7 @@ export class Store<T = Body, Given = T> {
     rejectUnknown('declare', settings, ['maxKeys', 'maxBytes'])
     await this.#calls.command(
       declarationOf(this.name, { ...settings, retention: 'latest' }),
-      this.#session.signalOf('declare', options, { tolerates: 'all' }),
+      rejectUnknown('declare', options),
     )
   }
 
@@ -120,11 +120,7 @@ export class Store<T = Body, Given = T> {
 
   async #get(key: string, options?: CallOptions, schema?: StandardSchema): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
-    const stored = await this.#calls.query(
-      'storeValue',
-      query,
-      this.#session.signalOf('get', options, { tolerates: 'all' }),
-    )
+    const stored = await this.#calls.query('storeValue', query, rejectUnknown('get', options))
     if (stored === null) return undefined
     const { offset: revision, expiresMs } = stored
     const message = new StoredMessage(this.name, key, stored)
@@ -203,11 +199,7 @@ export class Store<T = Body, Given = T> {
     const keys = new Set<string>()
     for (let offset: number | undefined = 0; offset !== undefined; ) {
       const query = { search: prefixOf(prefix), offset, consistent: true }
-      const page: StoreKeys = await this.#calls.query(
-        'storeKeys',
-        query,
-        this.#session.signalOf('keys', options, { tolerates: 'all' }),
-      )
+      const page: StoreKeys = await this.#calls.query('storeKeys', query, rejectUnknown('keys', options))
       for (const key of page.keys) keys.add(key)
       offset = page.next
     }
@@ -226,7 +218,7 @@ export class Store<T = Body, Given = T> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({
       key: isOptions(keys) ? undefined : keys,
-      signal: this.#session.signalOf('watch', options, { tolerates: 'all' }),
+      signal: rejectUnknown('watch', options),
     })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
       // This query only checks that the name belongs to a store, since the stream reader below accepts any stream.
@@ -258,7 +250,7 @@ export class Store<T = Body, Given = T> {
   async drop(options?: CallOptions): Promise<void> {
     await this.#calls.command(
       { type: 'deleteStream', stream: this.name, ifLatest: true },
-      this.#session.signalOf('drop', options),
+      rejectUnknown('drop', options),
     )
   }
 

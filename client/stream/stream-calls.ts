@@ -1,6 +1,5 @@
-/** Sends the commands and queries about one stream, as soon as the cluster supports streams. */
+/** Sends the commands and queries about one stream. */
 
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import { checkStreamName } from '../../wire/model/name-checks.ts'
@@ -36,20 +35,10 @@ export class StreamCalls {
     this.#settings = settings
   }
 
-  /**
-   * Sends a command. If the cluster already supports streams, nothing is awaited first, so the command stays in order
-   * with the client's publishes.
-   */
+  /** Nothing is awaited before the command is sent, so it stays in order with the client's publishes. */
   async command(command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
-    const { machineVersion, publisher } = this.#session
     this.#checkName(this.name)
-    const { publishTimeoutMs } = this.#settings
-    const [version, what] =
-      'offload' in command ? [featureVersions.bucket, "'offload'"] : [featureVersions.streams, 'streams']
-    const leftMs = machineVersion.isInForce(version)
-      ? publishTimeoutMs
-      : await machineVersion.until(version, what, publishTimeoutMs, signal)
-    return await publisher.command(command, leftMs, undefined, signal)
+    return await this.#session.publisher.command(command, this.#settings.publishTimeoutMs, undefined, signal)
   }
 
   async info(query: QueryRequest<'stream'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
@@ -67,17 +56,7 @@ export class StreamCalls {
     query: QueryRequest<Kind>,
     signal: AbortSignal | undefined,
   ): Promise<QueryAnswer<Kind>> {
-    await this.#untilSupported(signal)
-    return await this.#session.requests.query(what, { name: this.name, ...query }, { signal })
-  }
-
-  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
     this.#checkName(this.name)
-    return this.#session.machineVersion.until(
-      featureVersions.streams,
-      'streams',
-      this.#settings.publishTimeoutMs,
-      signal,
-    )
+    return await this.#session.requests.query(what, { name: this.name, ...query }, { signal })
   }
 }

@@ -6,7 +6,7 @@ import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
-import { type OptionRules, rejectUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
@@ -26,9 +26,8 @@ import { StreamCalls } from './stream-calls.ts'
  * retention says, whether or not they have been read. Streams and queues share one namespace, the permission `queues`
  * and the quota for queues.
  *
- * Every call rejects with `Validation` for an invalid name or option, with `Forbidden` if the user lacks the permission,
- * and with `Unsupported` at the deadline while the cluster still runs an older release. All but `declare` and `delete`
- * reject with `NotFound` if the stream does not exist.
+ * Every call rejects with `Validation` for an invalid name or option, and with `Forbidden` if the user lacks the
+ * permission. All but `declare` and `delete` reject with `NotFound` if the stream does not exist.
  */
 export class Stream<T = Body, Given = T> {
   /** The name of the stream. */
@@ -57,7 +56,7 @@ export class Stream<T = Body, Given = T> {
    * stream that Redis groups, Redis clients or AMQP consumers use, because they depend on it having one partition.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
-    await this.#command('declare', declarationOf(this.name, settings), options, { tolerates: 'all' })
+    await this.#command('declare', declarationOf(this.name, settings), options)
   }
 
   /** Replaces the retention. Messages that the new one does not keep are removed at once. */
@@ -72,7 +71,7 @@ export class Stream<T = Body, Given = T> {
   /** Makes the stream get the messages on all topics that match the pattern. Needs the permission `subscribe` for it. */
   async bind(pattern: string, options?: CallOptions): Promise<void> {
     checkPattern(pattern)
-    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern }, options, { tolerates: 'all' })
+    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern }, options)
   }
 
   /** Removes a binding, if it exists. Stored messages stay. */
@@ -118,12 +117,7 @@ export class Stream<T = Body, Given = T> {
     return new Group(this.name, name, this.#session, this.#settings, this.schema)
   }
 
-  async #command(
-    call: string,
-    command: ControlCommand,
-    options: CallOptions | undefined,
-    rules?: OptionRules,
-  ): Promise<void> {
-    await this.#calls.command(command, this.#session.signalOf(call, options, rules))
+  async #command(call: string, command: ControlCommand, options: CallOptions | undefined): Promise<void> {
+    await this.#calls.command(command, rejectUnknown(call, options))
   }
 }

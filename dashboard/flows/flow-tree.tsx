@@ -29,7 +29,7 @@ export function FlowTree({ queue, id }: { readonly queue: string; readonly id: s
     value: root,
     error,
     refresh,
-  } = usePoll(() => client.queue(queue).flowOf(id).catch(unlessUnavailable), 2 * SECOND, `${queue} ${id}`)
+  } = usePoll(() => client.queue(queue).flowOf(id).catch(unlessForbidden), 2 * SECOND, `${queue} ${id}`)
   if (root === undefined) return <Failure error={error} />
   return (
     <>
@@ -62,9 +62,9 @@ function jobsOf(job: FlowStatus): FlowStatus[] {
   return [job, ...job.children.flatMap(jobsOf)]
 }
 
-/** Ignores the errors that mean that the cluster does not support flows, or that the user may not read the flow. */
-function unlessUnavailable(error: unknown): undefined {
-  if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
+/** Ignores the error that the user may not read the flow. */
+function unlessForbidden(error: unknown): undefined {
+  if (error instanceof MeshError && error.code === 'Forbidden') return undefined
   throw error
 }
 

@@ -40,15 +40,15 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
       href: linkTo('queues', queue),
       text: `${count(failed)} of the last ${count(deliveries)} deliveries (${percent(failed, deliveries)}) ended without an acknowledgement.`,
     })),
-    ...(problems.stalledBullmqQueues?.rows ?? []).map(stalledBullmqText),
-    ...(problems.failingBullmqQueues?.rows ?? []).map(failingBullmqText),
-    ...(problems.deadLetters?.rows ?? []).map(({ queue, deadLetterQueue, messages }) => ({
+    ...problems.stalledBullmqQueues.rows.map(stalledBullmqText),
+    ...problems.failingBullmqQueues.rows.map(failingBullmqText),
+    ...problems.deadLetters.rows.map(({ queue, deadLetterQueue, messages }) => ({
       badge: 'dead letters',
       name: queue,
       href: linkTo('dead-letters'),
       text: `${counted(messages, 'message')} failed in this queue, and ${messages === 1 ? 'waits' : 'wait'} in ${deadLetterQueue}.`,
     })),
-    ...(problems.scripts?.rows ?? []).map((row) => ({
+    ...problems.scripts.rows.map((row) => ({
       badge: 'failing script',
       name: row.key || row.script,
       href: linkTo('limits'),
@@ -71,10 +71,10 @@ export function omittedText(problems: Problems): string {
     'stalled group': problems.stalledGroups,
     'stalled queue': problems.stalledQueues,
     'failing queue': problems.failingQueues,
-    'stalled BullMQ queue': problems.stalledBullmqQueues ?? { total: 0, rows: [] },
-    'failing BullMQ queue': problems.failingBullmqQueues ?? { total: 0, rows: [] },
-    'dead-letter source': problems.deadLetters ?? { total: 0, rows: [] },
-    'failing script': problems.scripts ?? { total: 0, rows: [] },
+    'stalled BullMQ queue': problems.stalledBullmqQueues,
+    'failing BullMQ queue': problems.failingBullmqQueues,
+    'dead-letter source': problems.deadLetters,
+    'failing script': problems.scripts,
     limit: problems.limits,
     schedule: problems.schedules,
   }

@@ -8,7 +8,7 @@
  * Test runners replace timers by fake ones. The clock keeps the real functions, and so works with both.
  */
 import { setImmediate } from 'node:timers'
-import type { Clock } from '../../client/index.ts'
+import type { ClientClock } from '../../client/index.ts'
 
 const inNextTurn = setImmediate
 
@@ -32,7 +32,7 @@ interface Timer {
   readonly fire: () => void
 }
 
-export class TestClock implements Clock {
+export class TestClock implements ClientClock {
   readonly isVirtual = true
   #nowMs = 0
   /** The virtual time of the last event other than a periodic timer, from which idle time is measured. */

@@ -153,12 +153,9 @@ it('credentials that cannot list make a backup, but --keep then fails', async ()
   expect(objects.size).toBe(2)
 })
 
-it('the backup of a cluster that cannot record its time succeeds, and so does that of its stopped node', async () => {
-  const { cli, mesh, objects, nameOf } = await setUp(1, { machineVersionMax: 8 })
-  expect(await cli('backup', 's3://acme/b/')).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining('not recorded'),
-  })
+it('the backup of a stopped node goes to a folder too', async () => {
+  const { cli, mesh, objects, nameOf } = await setUp(1)
+  expect(await cli('backup', 's3://acme/b/')).toMatchObject({ code: 0 })
   await mesh.stopNode('n1')
   expect(await cli('backup', 's3://acme/b/', '--data', mesh.dataDir('n1'), '--keep', '2')).toMatchObject({ code: 0 })
   expect([objects.size, objects.has(`b/${nameOf(2001)}`)]).toEqual([2, false])

@@ -153,21 +153,6 @@ describe('a change of the members', () => {
 })
 
 describe('the status', () => {
-  it('and the upgrade warn if the upgrade would raise the memory alarm', async () => {
-    const place = await prepare(['n1'])
-    const urls = Object.values(place.urls)
-    const stop = await start(place, 'n1', { machineVersionMax: 6 })
-    await agreedLeader(urls)
-    expect((await cluster(urls, 'status')).stdout).not.toContain('memory alarm')
-    await stop()
-    // The node runs in this process, whose heap is far above 40 % of this budget.
-    await start(place, 'n1', { heapBudgetBytes: 16 * 1024 * 1024 })
-    await agreedLeader(urls)
-    const warning = expect.stringMatching(/warning: the upgrade turns on the memory alarm.* n1 \(\d+%\)/)
-    expect(await cluster(urls, 'status')).toMatchObject({ code: 0, stdout: warning })
-    expect(await cluster(urls, 'upgrade')).toMatchObject({ code: 0, stderr: warning })
-  })
-
   it('of a cluster that has not bootstrapped names the missing members, since a majority is not enough', async () => {
     const place = await prepare(['n1', 'n2', 'n3'])
     for (const id of ['n1', 'n2']) await start(place, id)

@@ -1,33 +1,21 @@
 /** Tests commands that need a newer machine version than the one in force. */
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
+import { Client } from '../../client/client.ts'
+import { withClient } from '../../node/cli/connect/connect.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
-import { CliProcess } from './run-cli.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 
-const TOKEN = 'the-token-of-the-operator'
-/** With this clock no deadline ever passes, so a command that waits for the upgrade makes the test hang. */
-const FROZEN_CLOCK = '--import=data:text/javascript,performance.now=()=>1'
+/** A command that waited for the upgrade would make the test hang. */
+const HOUR_MS = 3_600_000
 
-let mesh: LoopbackMesh
-
-beforeAll(async () => {
-  mesh = await LoopbackMesh.start({ machineVersionMax: 4, tokens: [TOKEN] }, 1)
-  const client = await mesh.node('n1').connect()
-  await client.admin.setUser('ann', { rights: { queues: ['#'] } })
-  await client.close()
+it("A command's client fails without waiting for an upgrade, and names the node that prevents it", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: MACHINE_VERSION_MIN }, 1))
+  const command = withClient({ server: [mesh.url('n1')] }, (client) =>
+    Client.sessionOf(client).machineVersion.until(MACHINE_VERSION, 'such feature', HOUR_MS),
+  )
+  await expect(command).rejects.toMatchObject({
+    code: 'Unsupported',
+    message: expect.stringMatching(/^the cluster has no such feature yet: n1 /),
+  })
 })
-
-afterAll(() => mesh.close())
-
-it.each(['user deny ann --queues pay.#', 'user quota ann --max-queues 1'])(
-  '%s fails without waiting for an upgrade, and names the node that prevents it',
-  async (line) => {
-    const environment = { MESHMQ_SERVERS: mesh.url('n1'), MESHMQ_TOKEN: TOKEN, NODE_OPTIONS: FROZEN_CLOCK }
-    const command = new CliProcess(line.split(' '), environment)
-    onTestFinished(() => void command.child.kill('SIGKILL'))
-    expect(await command.ended()).toEqual({
-      code: 1,
-      stdout: '',
-      stderr: expect.stringMatching(/^meshmq: Unsupported: the cluster has no quotas .*: n1 .*\n$/),
-    })
-  },
-)

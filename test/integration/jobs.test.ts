@@ -146,36 +146,3 @@ it("A user reaches its own messages, dead letters and schedules, and no one else
   await root.admin.setUser('ann', { rights: { queues: [], publish: [] } })
   await eventually(async () => (await root.getSchedule('ann.daily'))?.problem?.kind === 'forbidden')
 })
-
-it('A cluster that is not upgraded yet refuses the new calls by name, and still stores the text of an error', async () => {
-  const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 4 }, 1))
-  const jobs = (await mesh.client('n1', quiet)).queue('jobs')
-  await jobs.declare()
-  const client = await mesh.client('n1', { ...quiet, publishTimeoutMs: 499 })
-  const { id } = (await jobs.sendBatch([{ body: 1 }]))[0]!
-  const queue = client.queue('jobs')
-  const calls: [string, () => Promise<unknown>][] = [
-    ["'list' of messages", () => queue.list()],
-    ["'get' of single messages", () => queue.get(id!)],
-    ["'remove' of single messages", () => queue.remove(id!)],
-    ["'promote' of single messages", () => queue.promote(id!)],
-    ["'redrive' of single messages", () => queue.redrive({ ids: [id!] })],
-    ['history of single queues', () => client.admin.history({ queue: 'jobs' })],
-    ['schedules', () => client.schedule('a', { everyMs: 1_000 }, { queue })],
-    ['schedules', () => client.unschedule('a')],
-    ['schedules', () => client.runSchedule('a')],
-    ['schedules', () => client.schedules()],
-  ]
-  /** On a busy machine the short deadline may pass before the node has told its version. */
-  const refusal = (call: () => Promise<unknown>) =>
-    eventually(() => call().then(String, (error) => error.code === 'Unsupported' && error.message))
-  for (const [feature, call] of calls) expect(await refusal(call)).toContain(`the cluster has no ${feature} yet`)
-
-  const worker = await mesh.client('n1', quiet)
-  const [message] = await worker.queue('jobs').receive()
-  const rejecting = () => worker.transaction((tx) => tx.reject(message!), { timeoutMs: 499 })
-  expect(await refusal(rejecting)).toContain("the cluster has no 'reject' in transactions yet")
-  await message!.reject({ error: new TypeError('no') })
-  const [letter] = await worker.queue('meshmq.dead-letters').peek()
-  expect([letter!.deadLetters[0]!.error, letter!.deadLetters[0]!.errorName]).toEqual(['no', undefined])
-})

@@ -110,28 +110,3 @@ it('A node that was away gets large messages with a checkpoint, and a backup has
     await message!.ack()
   }
 })
-
-it('While one node knows only the former limit, messages above it are refused with the reason', {
-  timeout: TEST_MS,
-}, async () => {
-  const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 3 }))
-  const publish = async () => {
-    const client = await mesh.clientOf(mesh.runningUrls)
-    await client.publish('a', new Uint8Array(MIB - 100), { requireQueue: false })
-    return await client.publish('a', new Uint8Array(2 * MIB), { timeoutMs: 300 })
-  }
-  const refusal = { code: 'PayloadTooLarge', outcome: 'not-applied' }
-  await expect(publish()).rejects.toMatchObject(refusal)
-  for (const id of mesh.ids) {
-    await mesh.stopNode(id)
-    await mesh.startNode(id, { machineVersionMax: undefined })
-    await mesh.ready()
-    if (id !== 'n3') await expect(publish()).rejects.toMatchObject(refusal)
-  }
-  const client = await mesh.clientOf()
-  const published = client.publish('a', new Uint8Array(FULL_BYTES), { timeoutMs: 20_000, requireQueue: false })
-  const url = `${mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
-  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-  await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster upgrades' })
-  await published
-})

@@ -1,7 +1,6 @@
 /** Tests settings of queues from end to end: one client declares them, and they apply to the consumers of others. */
 import { describe, expect, it } from 'vitest'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { eventually } from '../support/eventually.ts'
 import { startInMemory } from '../support/in-memory.ts'
 import { LoopbackMesh } from './mesh.ts'
 
@@ -38,23 +37,5 @@ describe('the visibility timeout of a queue', () => {
     })
     expect(await jobs.stats()).toMatchObject({ visibilityTimeoutMs: 2_000 })
     await expect(jobs.declare({ visibilityTimeoutMs: 0.5 })).rejects.toMatchObject({ code: 'Validation' })
-  })
-
-  it('can be set only when the cluster follows newer rules, and is refused at the deadline until then', async () => {
-    const mesh = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 3 }, 1))
-    const client = await mesh.clientOf(undefined, { publishTimeoutMs: 1_200 })
-    await expect(client.queue('jobs').declare({ visibilityTimeoutMs: 1_000 })).rejects.toMatchObject({
-      code: 'Unsupported',
-      outcome: 'not-applied',
-      retryable: true,
-    })
-    await mesh.stopNode('n1')
-    await mesh.startNode('n1', { machineVersionMax: undefined })
-    const waiting = await mesh.clientOf(undefined, { publishTimeoutMs: 20_000 })
-    const declared = waiting.queue('jobs').declare({ visibilityTimeoutMs: 1_000 })
-    const url = `${mesh.url('n1').replace('ws', 'http')}/cluster/upgrade`
-    const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
-    await eventually(async () => (await fetch(url, post)).ok, { what: 'the cluster upgrades' })
-    await declared
   })
 })

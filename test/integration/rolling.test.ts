@@ -6,7 +6,7 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { systemClock } from '../../client/base/clock.ts'
 import { openWebSocket } from '../../client/connection/ws-socket.ts'
-import { type Client, connectWith, type Message, type OpenSocket } from '../../client/index.ts'
+import { type Client, connectWith, type Message, type OpenClientSocket } from '../../client/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { statusOf } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
@@ -132,7 +132,7 @@ describe('a rolling restart', () => {
 
   it('of all nodes at once does not wait for clients, since they cannot move without a majority', async () => {
     const whole = closeAfterTest(await LoopbackMesh.start({ drainMs: DRAIN_MS }))
-    const openDeaf: OpenSocket = (url, handlers) => {
+    const openDeaf: OpenClientSocket = (url, handlers) => {
       const onFrame = (frame: Uint8Array) => {
         if (frame[0] !== FrameKind.goodbye) handlers.onFrame(frame)
       }

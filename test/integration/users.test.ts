@@ -137,27 +137,3 @@ it('Users outlive the leader and a restart, and clients come back without a chec
   await root.admin.removeUser('app')
   await ended(app)
 })
-
-it('A cluster at machine version 3 has no users yet, and rejects with Unsupported', async () => {
-  const old = await LoopbackMesh.start({ machineVersionMax: 3 }, 1)
-  try {
-    const client = await old.client('n1', { publishTimeoutMs: 100 })
-    await expect(client.admin.setUser('a', { password: 'b' })).rejects.toMatchObject({ code: 'Unsupported' })
-  } finally {
-    await old.close()
-  }
-})
-
-it('A cluster at machine version 8 rejects trust rules with Unsupported, and creates no user', async () => {
-  const old = await LoopbackMesh.start({ machineVersionMax: 8, tokens: [SECOND] }, 1)
-  try {
-    const { admin } = await old.client('n1', { token: SECOND, publishTimeoutMs: 100 })
-    await expect(admin.setUser('a', { trust: { 'corp:sub=a': true } })).rejects.toMatchObject({
-      code: 'Unsupported',
-      message: expect.stringContaining('trust rules'),
-    })
-    expect(await admin.users()).toEqual([])
-  } finally {
-    await old.close()
-  }
-})

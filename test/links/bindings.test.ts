@@ -98,23 +98,6 @@ it('A link stops if a reset makes it copy the same stream as another', async () 
   expect((await b.client.store<LinkRecord>(LINKS_STORE).get('l'))!.value.copied).toBe(1)
 })
 
-it('With a destination of machine version 6, a link stops until its stream is unbound and has no duplicates', async () => {
-  const [a, b] = await startPair({ machineVersionMax: 6 })
-  await b.client.stream('s').unbind('t')
-  run(a, b)
-  await untilLink(b, { state: 'running' })
-  run(a, b, AUDIT)
-  await untilLink(b, { state: 'running' }, 'audit')
-  await append(a, 1)
-  await untilLink(b, stopped('setup', "also gets its messages from the link 'l'"), 'audit')
-  await untilBodies(b, [1], 'audit')
-  await b.client.stream('audit').unbind('t')
-  await untilLink(b, stopped('setup', 'already has messages'), 'audit')
-  await reset(a, b, 'new', 'audit')
-  await append(a, 2)
-  await untilBodies(b, [1, 2], 'audit')
-})
-
 it('A linked stream gets by its bindings the copies that its own source lacks', async () => {
   const [a, b] = await startPair()
   await a.client.stream('audit').unbind('t')

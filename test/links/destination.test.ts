@@ -26,26 +26,21 @@ import {
 
 const CREATED_AGAIN = stopped('setup', "the destination 's' was created again")
 
-it.each([6, 7])(
-  'A link stops until a reset, also after it was removed (machine version %i)',
-  async (machineVersionMax) => {
-    const [a, b] = await Promise.all([startCluster(), startCluster({}, { machineVersionMax })])
-    await copyAndEnd(a, b, 1)
-    await b.client.admin.removeLink('l')
-    await createAgain(b)
-    await append(a, 2)
-    run(a, b)
-    await untilLink(b, { ...CREATED_AGAIN, lag: 1, copied: 1 })
-    expect(await (await get(b.mesh.url('n1'), '/metrics')).text()).toContain(
-      'meshmq_link_running{link="l",stream="s"} 0',
-    )
-    await expect(b.client.admin.skipLink('l')).rejects.toThrow('reset the link')
-    await reset(a, b, 'first')
-    await untilBodies(b, [1, 2])
-    await createAgain(b)
-    await untilLink(b, CREATED_AGAIN)
-  },
-)
+it('A link stops until a reset, also after it was removed', async () => {
+  const [a, b] = await Promise.all([startCluster(), startCluster()])
+  await copyAndEnd(a, b, 1)
+  await b.client.admin.removeLink('l')
+  await createAgain(b)
+  await append(a, 2)
+  run(a, b)
+  await untilLink(b, { ...CREATED_AGAIN, lag: 1, copied: 1 })
+  expect(await (await get(b.mesh.url('n1'), '/metrics')).text()).toContain('meshmq_link_running{link="l",stream="s"} 0')
+  await expect(b.client.admin.skipLink('l')).rejects.toThrow('reset the link')
+  await reset(a, b, 'first')
+  await untilBodies(b, [1, 2])
+  await createAgain(b)
+  await untilLink(b, CREATED_AGAIN)
+})
 
 it('A copy that was made for a stream does not reach its successor', async () => {
   const [a, b] = await Promise.all([startCluster(), startCluster()])

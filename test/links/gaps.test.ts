@@ -7,8 +7,8 @@ import { fill, testFolder, untilEvicted } from '../bucket/real-nodes.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { messagesIn, run, startCluster, stopped, untilLink } from './scene.ts'
 
-async function startCompacted(machineVersionMax?: number) {
-  const [a, b] = await Promise.all([startCluster({}, { ...KAFKA, machineVersionMax }), startCluster()])
+async function startCompacted() {
+  const [a, b] = await Promise.all([startCluster({}, KAFKA), startCluster()])
   const kafka = await wireClientOf(a.mesh)
   await kafka.createTopic('k', 1, { 'cleanup.policy': 'compact,delete', 'retention.ms': '-1' })
   const admin = await connected(kafkaJsOf(a.mesh).admin())
@@ -22,21 +22,18 @@ async function startCompacted(machineVersionMax?: number) {
   return { a, b, kafka, start, deleteBelow }
 }
 
-it.each([6, 7])(
-  'DeleteRecords in a compacted topic stops a link that has copied nothing yet (machine version %i)',
-  async (version) => {
-    const { b, kafka, start, deleteBelow } = await startCompacted(version)
-    await kafka.produce(
-      'k',
-      [...'xyz'].map((key) => ({ key, value: key })),
-    )
-    await deleteBelow(2)
-    start()
-    await untilLink(b, { ...stopped('gap', 'records'), copied: 0 })
-    await b.client.admin.skipLink('l')
-    await untilLink(b, { state: 'running', copied: 1, skipped: 2, lag: 0 })
-  },
-)
+it('DeleteRecords in a compacted topic stops a link that has copied nothing yet', async () => {
+  const { b, kafka, start, deleteBelow } = await startCompacted()
+  await kafka.produce(
+    'k',
+    [...'xyz'].map((key) => ({ key, value: key })),
+  )
+  await deleteBelow(2)
+  start()
+  await untilLink(b, { ...stopped('gap', 'records'), copied: 0 })
+  await b.client.admin.skipLink('l')
+  await untilLink(b, { state: 'running', copied: 1, skipped: 2, lag: 0 })
+})
 
 it('Aborted records that the source has removed are no gap', async () => {
   const { a, b, kafka, start, deleteBelow } = await startCompacted()

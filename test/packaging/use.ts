@@ -57,7 +57,6 @@ export async function use(): Promise<void> {
 /** Programs pass the SDK's functions on, choose them by name, and replace them in tests. */
 export async function passOn(client: Client, message: Message, how: 'ack' | 'nack' | 'reject'): Promise<unknown> {
   const queue = client.queue('billing')
-  await Promise.all(['orders.*', 'refunds.*'].map(queue.bind, queue))
   await queue[how === 'ack' ? 'bind' : 'unbind']('orders.*')
   await Promise.resolve({ rows: 1 }).then(message.ack.bind(message))
   await message[how]()

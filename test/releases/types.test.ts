@@ -28,6 +28,8 @@ const programs = (['0.2.0', '0.4.0'] as const).flatMap((version) => {
   const againstAll = [...releases.filter((release) => since.includes(release)), 'present']
   return againstAll.map((against) => ({ version, release: since[0]!, against }))
 })
+/** The names that a release has removed, with a step in its upgrade notes. */
+const REMOVED = ['Clock', 'Socket', 'SocketHandlers', 'OpenSocket']
 let folder: string
 /** The declarations that the API reference lists, for each entry point. */
 let documented: Declaration[][]
@@ -82,7 +84,9 @@ describe('a program of an earlier release', () => {
 
   it.each(releases)('finds every name that it could import from %s', (release) => {
     const imports = declarationsIn(path.join(folder, release), '.d.ts').map((declarations, i) => {
-      const names = declarations.filter(({ isExported }) => isExported).map(({ name }) => `${name} as ${name}${i}`)
+      const names = declarations
+        .filter(({ name, isExported }) => isExported && !REMOVED.includes(name))
+        .map(({ name }) => `${name} as ${name}${i}`)
       return `import { ${names.join(', ')} } from '${modules[i]}'`
     })
     expect(imports[0]).toContain('PublishOptions')

@@ -34,26 +34,49 @@ it.each<[string, Call]>([
   ['schedules', (client, options) => client.schedules(options)],
   ['links', (client, options) => client.admin.links(options)],
   ['users', (client, options) => client.admin.users(options)],
+  ['declare', (client, options) => client.queue('q').declare({}, options)],
+  ['declare', (client, options) => client.stream('t').group('g').declare({}, options)],
+  ['schedule', (client, options) => client.schedule('s', { everyMs: 60_000 }, { queue: 'q', body: 1 }, options)],
+  ['getSchedule', (client, options) => client.getSchedule('s', options)],
+  ['runSchedule', (client, options) => client.runSchedule('s', options)],
+  ['find', (client, options) => client.find('1-1', options)],
+  ['deadLetterCounts', (client, options) => client.deadLetterCounts(options)],
+  ['respond', (client, options) => client.respond('r', () => 1, options)],
+  ['extend', async (client, options) => (await received(client)).extend(1_000, options)],
+])('%s rejects an unknown option, and a value in place of its options', async (name, call) => {
+  const { client } = await connected()
+  const message = expect.stringContaining(`${name} has no option 'timeoutMs'`)
+  await expect(call(client, { timeoutMs: 5 } as never)).rejects.toMatchObject({ code: 'Validation', message })
+  await expect(call(client, 1 as never)).rejects.toMatchObject({ code: 'Validation' })
+})
+
+it.each<[string, Call]>([
   ['ack', async (client, options) => (await received(client)).ack(options)],
-])('%s runs with an unknown option as in release 0.4.0, and warns once', async (name, call) => {
+  ['reject', async (client, options) => (await received(client)).reject(options)],
+  [
+    'ack',
+    async (client, options) => {
+      const message = await received(client)
+      return await client.transaction((tx) => tx.ack(message, options))
+    },
+  ],
+])('%s runs as a callback with any value, and warns once of an unknown option', async (name, call) => {
   const { client, warnings } = await connected()
-  await call(client, { signal: new AbortController().signal } as never)
+  for (const value of [1, true, 'text', [1], new Error('failed')]) await call(client, value as never)
   expect(warnings).toEqual([])
   for (let i = 0; i < 2; i++) await call(client, { timeoutMs: 5 } as never)
   expect(warnings).toEqual([expect.stringContaining(`wrong option: ${name} has no option 'timeoutMs'`)])
 })
 
-it('an option of the wrong type gets a warning where release 0.4.0 ran the call', async () => {
-  const { client, warnings } = await connected()
-  await client.admin.problems({ limit: 1, signal: new AbortController() as never })
-  await client.queue('q').stats({ consistent: 'yes' as never })
-  expect(warnings).toEqual([
-    'wrong option: signal of problems must be an AbortSignal, not an AbortController',
-    'wrong option: consistent of stats must be true or false, not a string',
-  ])
+it('an option of the wrong type fails the call', async () => {
+  const { client } = await connected()
+  await expect(client.admin.problems({ signal: new AbortController() as never })).rejects.toThrow(
+    'must be an AbortSignal',
+  )
+  await expect(client.queue('q').stats({ consistent: 'yes' as never })).rejects.toThrow('must be true or false')
 })
 
-it('a wrong signal fails any other call before it is sent', async () => {
+it('a wrong signal fails a call before it is sent', async () => {
   const { client } = await connected()
   const queue = client.queue('unsent')
   await queue.declare()

@@ -174,7 +174,7 @@ export interface Paging {
 
 /**
  * The answer to a query for a list. A request with the cursor `after` ('' for the first page) gets one page. A request
- * without a cursor gets the whole list, and so does any request to an old node.
+ * without a cursor gets the whole list.
  */
 export type Listing<Row> = Row[] | { readonly rows: Row[]; readonly next?: string }
 
@@ -342,11 +342,8 @@ export interface ConnectionRow extends SocketDetails {
    * `AMQP`.
    */
   readonly client: string
-  /**
-   * The client's user. Empty if the client logged in with a token of the configuration, or without one. Nodes of 0.1.0
-   * omit it.
-   */
-  readonly user?: string
+  /** The client's user. Empty if the client logged in with a token of the configuration, or without one. */
+  readonly user: string
   /** The node that the client is connected to. */
   readonly node: string
   /** The number of the client's subscriptions, and of its calls of `receive` that wait or hold messages. */
@@ -500,7 +497,7 @@ export interface Definitions {
     readonly metadata?: UserMetadata
     readonly quotas?: UserQuotas
   }[]
-  /** The names of this page's queues that are lists which Redis's clients have created. Absent before release 0.7.0. */
+  /** The names of this page's queues that are lists which Redis's clients have created. Absent on pages of schedules. */
   readonly lists?: readonly string[]
   /** For this page's queues and streams, the settings that are only a protocol's defaults. Absent likewise. */
   readonly defaults?: readonly (ProtocolDefaults & { readonly name: string })[]

@@ -8,7 +8,6 @@
  * The strings are present only if an attribute is a string. A column has 0 for messages without the attribute.
  * Otherwise it has the value plus 1, or the number of the string, from 1 on.
  */
-import { featureVersions } from '../features.ts'
 import { limits } from '../limits.ts'
 import { MACHINE_VERSION } from '../machine-version.ts'
 import {
@@ -108,11 +107,11 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   stream: { max: limits.nameBytesMax, isText: true, machineVersion: 5 },
   keyWrite: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 5 },
   partition: { max: 2 ** 31 - 1, machineVersion: 6 },
-  maxAttempts: { max: limits.attemptsMax, machineVersion: featureVersions.maxAttemptsOfMessages },
-  streamId: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: featureVersions.linkAttributes },
-  linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: featureVersions.linkAttributes },
-  skipsBindings: { max: 1, machineVersion: featureVersions.linkAttributes },
-  dedupMode: { max: DedupMode.debounce, machineVersion: featureVersions.uniqueJobs },
+  maxAttempts: { max: limits.attemptsMax, machineVersion: 6 },
+  streamId: { max: Number.MAX_SAFE_INTEGER - 1, machineVersion: 7 },
+  linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: 7 },
+  skipsBindings: { max: 1, machineVersion: 7 },
+  dedupMode: { max: DedupMode.debounce, machineVersion: 7 },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8

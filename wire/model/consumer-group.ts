@@ -40,17 +40,17 @@ export interface ConsumerGroupStats {
   readonly members: number
   /** The number of confirmed messages after the group's committed offsets. Partitions without a commit do not count. */
   readonly lag: number
-  /** The group's lag in each partition, in the order of `offsets`. Undefined if the node is of release 0.3.0. */
-  readonly unread?: readonly number[]
+  /** The group's lag in each partition, in the order of `offsets`. */
+  readonly unread: readonly number[]
   /**
    * Approximately when the oldest unread message was stored, in milliseconds since 1970. Undefined without lag, and if
    * the stream is compacted.
    */
   readonly oldestMs?: number
-  /** The number of messages removed from the stream before the group committed them. Nodes of 0.3.0 omit it. */
-  readonly missed?: number
-  /** Counts the messages that the group has committed (Kafka) or read (Redis). Absent on nodes of 0.3.0. */
-  readonly read?: number
+  /** The number of messages removed from the stream before the group committed them. */
+  readonly missed: number
+  /** Counts the messages that the group has committed (Kafka) or read (Redis). */
+  readonly read: number
   /** For a group of Redis: the entries that were read and not acknowledged. */
   readonly unsettled?: number
   /** The committed offsets, in the order of their partitions. */

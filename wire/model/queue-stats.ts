@@ -34,8 +34,8 @@ export interface BaseQueueStats {
    * count.
    */
   readonly consumers: number
-  /** True while the queue is paused. Undefined if the node is of release 0.1.0. */
-  readonly paused?: boolean
+  /** True while the queue is paused. */
+  readonly paused: boolean
   /** When a pause ends by itself, in milliseconds since 1970. */
   readonly resumesAtMs?: number
   /** The state of the group. Present only if the queue is a group of a stream. */

@@ -143,7 +143,7 @@ export interface StreamInfo {
   readonly offsetsAtTime?: readonly number[]
   /** The cluster's most recent Raft terms, oldest first. Present only if the query asks for them with `terms`. */
   readonly terms?: readonly TermSpan[]
-  /** The machine version in effect. Present only if the query sets `terms`. Nodes of release 0.4.0 omit it. */
+  /** The machine version in effect. Present only if the query sets `terms`. Link runners of 0.7.0 need it. */
   readonly machineVersion?: number
 }
 
@@ -173,11 +173,8 @@ export interface GroupStats {
    * with `match`, it is an upper bound.
    */
   readonly lag: number
-  /**
-   * For each partition, the messages that the group has not read into its queue yet. Undefined if the node is of
-   * release 0.3.0.
-   */
-  readonly unread?: readonly number[]
+  /** For each partition, the messages that the group has not read into its queue yet. */
+  readonly unread: readonly number[]
   /**
    * Approximately when the oldest unread message was stored, in milliseconds since 1970. Undefined if only retries are
    * left.

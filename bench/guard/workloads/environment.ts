@@ -2,7 +2,7 @@
  * The in-memory environment of a workload: clock, sockets and disks, which count their use. No operation takes time,
  * but each frame arrives, and each disk write completes, in a later event-loop turn. So every run is the same.
  */
-import type { Client, Clock, ConnectOptions } from '../../../client/index.ts'
+import type { Client, ClientClock, ConnectOptions } from '../../../client/index.ts'
 import { connectWith } from '../../../client/index.ts'
 import type { NodeCore } from '../../../node/core/core.ts'
 import { InProcessSocket, inProcessSockets } from '../../../node/listeners/in-process-socket.ts'
@@ -35,7 +35,7 @@ export function countsOf(usage: Usage): Counts {
 }
 
 /** The clock of a node or a client, which counts timers and turns of the event loop. */
-export function countedClock(clock: TestClock, usage: Usage): Clock {
+export function countedClock(clock: TestClock, usage: Usage): ClientClock {
   return {
     now: () => clock.now(),
     wallMs: () => clock.wallMs(),
@@ -71,12 +71,17 @@ function counted<S extends { send(frame: Uint8Array): void }>(socket: S, usage: 
 }
 
 /** The two ends of a connection between nodes. */
-export function peerSockets(clock: Clock, usage: Usage): PeerSocket[] {
+export function peerSockets(clock: ClientClock, usage: Usage): PeerSocket[] {
   const answers: PeerSocket['answers'] = (_, done) => clock.defer(() => done(true))
   return InProcessSocket.pair(clock.defer).map((socket) => counted(Object.assign(socket, { answers }), usage))
 }
 
-export function connectTo({ gateway }: NodeCore, options: ConnectOptions, clock: Clock, usage: Usage): Promise<Client> {
+export function connectTo(
+  { gateway }: NodeCore,
+  options: ConnectOptions,
+  clock: ClientClock,
+  usage: Usage,
+): Promise<Client> {
   const listener = { adopt: (socket: FrameSocket) => gateway.adopt(counted(socket, usage)) }
   const open = inProcessSockets(listener, clock.defer)
   return connectWith((url, handlers) => counted(open(url, handlers), usage), options, clock)
@@ -84,10 +89,10 @@ export function connectTo({ gateway }: NodeCore, options: ConnectOptions, clock:
 
 /** Files in memory. The log's contents are not kept, since no node starts again. */
 export class CountingFiles extends MemoryFiles {
-  readonly #clock: Clock
+  readonly #clock: ClientClock
   readonly #usage: Usage
 
-  constructor(clock: Clock, usage: Usage) {
+  constructor(clock: ClientClock, usage: Usage) {
     super()
     this.#clock = clock
     this.#usage = usage
@@ -100,10 +105,10 @@ export class CountingFiles extends MemoryFiles {
 }
 
 class LogFile implements File {
-  readonly #clock: Clock
+  readonly #clock: ClientClock
   readonly #usage: Usage
 
-  constructor(clock: Clock, usage: Usage) {
+  constructor(clock: ClientClock, usage: Usage) {
     this.#clock = clock
     this.#usage = usage
   }

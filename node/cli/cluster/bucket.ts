@@ -135,7 +135,7 @@ async function printFaults(faults: readonly BucketFault[]): Promise<void> {
 }
 
 async function printCheck(check: BucketCheck, isFull: boolean): Promise<void> {
-  const { objects, faulty, lost = 0, borrowed = 0, orphans, orphanBytes, deletedOrphans } = check
+  const { objects, faulty, lost, borrowed, orphans, orphanBytes, deletedOrphans } = check
   await printFaults(check.faults)
   const extent = isFull ? '' : ' at their beginning and end; --full also reads the rest'
   await printLine(`${objects - faulty} of ${objects} objects are intact${extent}`)

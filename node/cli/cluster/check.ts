@@ -178,8 +178,8 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
   return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }
 }
 
-/** Nodes of 0.1.0 report no alarms. A `|` is removed, since Nagios would read the rest as metrics. */
-function alarmsOf(id: string, { alarms = [] }: NodeStatus): string[] {
+/** A `|` is removed, since Nagios would read the rest as metrics. */
+function alarmsOf(id: string, { alarms }: NodeStatus): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
 
@@ -230,17 +230,11 @@ async function checkQueue(name: string, options: Thresholds & { readonly consume
  * worker, since a worker that is busy with a popped message is not listed.
  */
 async function countWorkers(client: Client, queue: string, consumers: number): Promise<number> {
-  const receives = (await client.queue(queue).consumers().catch(noneIfUnsupported)).filter((each) => each.isReceive)
+  const receives = (await client.queue(queue).consumers()).filter((each) => each.isReceive)
   if (consumers + receives.length > 0) return consumers + receives.length
-  const history = await client.admin.history({ queue }).catch(noneIfUnsupported)
+  const history = await client.admin.history({ queue })
   const sinceMs = (history.at(-1)?.at.getTime() ?? 0) - RECENT_DELIVERY_MS
   return Number(history.some(({ at, delivered }) => at.getTime() > sinceMs && delivered > 0))
-}
-
-/** For queries that nodes of older releases do not support. */
-function noneIfUnsupported(error: unknown): never[] {
-  if (error instanceof MeshError && error.code === 'Unsupported') return []
-  throw error
 }
 
 type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
@@ -249,7 +243,7 @@ type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
 async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
   const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
   const lags: Lag[] = queue === undefined ? [] : [queue]
-  for (const { stream, group, oldestMs } of await client.admin.consumerGroups().catch(noneIfUnsupported)) {
+  for (const { stream, group, oldestMs } of await client.admin.consumerGroups()) {
     if (name !== undefined && name !== group && name !== `${stream}.${group}`) continue
     lags.push({ queue: group, ...(oldestMs !== undefined && { oldestAgeMs: Math.max(0, Date.now() - oldestMs) }) })
   }

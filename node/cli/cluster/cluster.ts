@@ -18,7 +18,6 @@ import {
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 import { approximateSize } from '../io/size.ts'
 import { addClusterChanges } from './membership.ts'
-import { upgradeWarningOf } from './upgrade-warning.ts'
 
 interface ClusterCommandOptions extends SessionOptions {
   readonly json?: boolean
@@ -136,20 +135,17 @@ async function printStatus(view: ClusterView): Promise<void> {
   if (seen.lastBackupMs !== undefined) await printLine(`\nlast backup: ${new Date(seen.lastBackupMs).toISOString()}`)
   const upgrade = upgradeOf(seen)
   if (upgrade !== undefined) await printLine(`\n${upgrade}`)
-  const warning = upgrade && upgradeWarningOf(view)
-  if (warning) await printLine(warning)
   const nonMembers = unanswered.filter(({ server }) => !members.some(({ url }) => url === server))
   if (nonMembers.length > 0) await printLine('')
   for (const { server, why } of nonMembers) await printLine(`${server}: ${why}`)
 }
 
 /**
- * Returns a status line if the cluster could upgrade to a newer machine version. Returns undefined for a node of
- * release 0.1.0, which reports no version. Also returns undefined before the bootstrap, which chooses the newest
- * version automatically.
+ * Returns a status line if the cluster could upgrade to a newer machine version. Returns undefined before the
+ * bootstrap, which chooses the newest version automatically.
  */
-function upgradeOf({ clusterId, machine }: Partial<NodeStatus>): string | undefined {
-  if (clusterId === undefined || machine === undefined || machine.known <= machine.version) return undefined
+function upgradeOf({ clusterId, machine }: NodeStatus): string | undefined {
+  if (clusterId === undefined || machine.known <= machine.version) return undefined
   const { known, version, waitsFor } = machine
   const next = waitsFor.length > 0 ? waitsFor.join('; ') : `run 'meshmq cluster upgrade' to use it`
   return `machine version ${version}, not yet ${known}: ${next}`

@@ -9,8 +9,7 @@ import { type AdminCaller, fetchAdmin, postAdmin, rejectionOf } from '../connect
 import { viewCluster } from '../connect/cluster-view.ts'
 import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
 import { parseDuration, SECOND_MS } from '../io/duration.ts'
-import { example, printJson, printLine, printNote } from '../io/output.ts'
-import { upgradeWarningOf } from './upgrade-warning.ts'
+import { example, printJson, printLine } from '../io/output.ts'
 
 interface ChangeOptions extends SessionOptions {
   readonly json?: boolean
@@ -59,7 +58,6 @@ export function addClusterChanges(cluster: Command): void {
     .option('--accept-loss', 'remove it even if it may have the only copy of pages of a stream')
     .addHelpText('after', example('meshmq cluster remove n2', 'Stop the node afterwards: it is no longer a member.'))
   addChangeOptions(remove).action((id: string, options: ChangeOptions & { readonly acceptLoss?: boolean }) =>
-    // `acceptLoss` is sent only if it is set, because nodes of earlier releases reject the field.
     change('remove', { id, ...(options.acceptLoss && { acceptLoss: true }) }, options),
   )
   const upgrade = cluster
@@ -81,8 +79,7 @@ const aboutAdd = `Start the node first, with its own data directory, and add its
 After a timeout a command with --promote may be run again: it continues where it stopped.`
 
 const aboutUpgrade = `The cluster does this automatically an hour after the last node was started with the new release. From then on
-nodes of the previous release cannot join, so a rollback is no longer possible. 'meshmq cluster status' warns
-beforehand if the upgrade would raise the memory alarm.`
+nodes of the previous release cannot join, so a rollback is no longer possible.`
 
 function addChangeOptions(command: Command): Command {
   command
@@ -100,7 +97,6 @@ async function change(
   body: Readonly<Record<string, unknown>>,
   options: ChangeOptions,
 ): Promise<void> {
-  if (operation === 'upgrade') await warnOfAlarm(options)
   const members = await sendToLeader(`/cluster/${operation}`, body, options)
   if (operation === 'upgrade') await checkUpgraded(members, options)
   if (options.json) return printJson(members)
@@ -109,21 +105,14 @@ async function change(
   await printLine(`learners  ${members.learners.join(' ') || '-'}`)
 }
 
-/** If no node gives its status, the upgrade itself reports why. */
-async function warnOfAlarm(options: ChangeOptions): Promise<void> {
-  const view = await viewCluster(serversOf(options), await callerOf(options)).catch(() => undefined)
-  const warning = view && upgradeWarningOf(view)
-  if (warning !== undefined) printNote(warning)
-}
-
 /**
  * Throws if the leader runs an earlier release than another member. Such a leader does not know the newer machine
  * version, and so reports success without upgrading.
  */
 async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promise<void> {
   const { members } = await viewCluster(serversOf(options), await callerOf(options))
-  const leaderVersion = members.find(({ id }) => id === leader)?.status?.machine?.known ?? Number.POSITIVE_INFINITY
-  const newer = members.find(({ status }) => (status?.machine?.known ?? 0) > leaderVersion)
+  const leaderVersion = members.find(({ id }) => id === leader)?.status?.machine.known ?? Number.POSITIVE_INFINITY
+  const newer = members.find(({ status }) => (status?.machine.known ?? 0) > leaderVersion)
   if (newer === undefined) return
   const cause = `the leader ${leader} runs an earlier release than ${newer.id}`
   throw new MeshError(

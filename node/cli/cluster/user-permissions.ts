@@ -53,11 +53,8 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
 /**
  * Computes the changes that revoke the requested permissions. An allowed pattern is removed if a revoked pattern covers
  * it completely. If a revoked pattern overlaps what is still allowed, it is added to the denied patterns.
- *
- * `checksSources` is true since machine version 7, where reading a dead letter also depends on the permission for its
- * source queue.
  */
-export function deny(user: UserInfo, requested: UserRights, checksSources = false): PermissionChanges {
+export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (permission, { allowed, denied }, patterns) => {
     const left = allowed.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
@@ -87,7 +84,7 @@ export function deny(user: UserInfo, requested: UserRights, checksSources = fals
   const host = [...(requested.queues ?? []), ...(requested.read ?? [])].find(
     (each) => each === allOf(each.split('.')[0]!),
   )
-  const names = { isStreamOrGroup: () => false, ...(checksSources && { sourceOf: sharedSourceOf }) }
+  const names = { isStreamOrGroup: () => false, sourceOf: sharedSourceOf }
   if (isAllowed(user, 'read', DEAD_LETTERS, names) && closedSource(after, 'read', DEAD_LETTERS, names)) {
     notes.push(`'${user.user}' now gets from '${DEAD_LETTERS}' only the dead letters of queues that it may read`)
   }
@@ -113,7 +110,6 @@ function changesOf(
     const previous = { allowed: user.rights[permission] ?? [], denied: user.denied?.[permission] ?? [] }
     const { allowed, denied } = change(permission, previous, requested[permission] ?? [])
     rights[permission] = allowed
-    // Denied patterns need machine version 5, so they are sent only if they change.
     if (denied.length !== previous.denied.length) exceptions[permission] = denied
   }
   return { rights, denied: exceptions }

@@ -5,7 +5,6 @@ import process from 'node:process'
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import { sharedSourceOf } from '../../../wire/model/permissions/decisions.ts'
 import {
@@ -312,14 +311,10 @@ async function changePermissions(
   }
   await withClient(options, async (client) => {
     const user = await userNamed(client, name)
-    const { changes, notes } = isGrant ? allow(user, requested) : deny(user, requested, await checksSources(client))
+    const { changes, notes } = isGrant ? allow(user, requested) : deny(user, requested)
     await client.admin.setUser(name, changes)
     for (const note of notes) printNote(note)
   })
-}
-
-async function checksSources({ admin }: Client): Promise<boolean> {
-  return (await admin.cluster()).machine.version >= featureVersions.deniedSources
 }
 
 async function explainPermission(
@@ -333,10 +328,9 @@ async function explainPermission(
     const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
     const queues = subject === undefined || isStream ? [] : await client.admin.queues()
     const group = queues.find(({ queue }) => queue === subject)?.group
-    const hasSources = await checksSources(client)
     return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), {
       isStreamOrGroup: () => isStream || group !== undefined,
-      sourceOf: (name) => (hasSources ? (group ?? sharedSourceOf(name)) : undefined),
+      sourceOf: (name) => group ?? sharedSourceOf(name),
     })
   })
   await (options.json ? printJson(decision) : printLine(`${decision.isAllowed ? 'yes' : 'no'}: ${decision.reason}`))

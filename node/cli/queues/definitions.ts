@@ -179,23 +179,16 @@ async function importOwnFormat(
   const admin = definitions.users?.filter(isAdmin).find(({ tokens = {} }) => {
     return !Object.hasOwn(tokens, 'import') && Object.keys(tokens).length < limits.tokensPerUserMax
   })
-  const isOpen = admin !== undefined && (await isOpenCluster(client).catch(falseIf('Forbidden', 'Protocol')))
-  // Validate the import with a dry run before creating the first user. A node of an older release has no dry run, and
-  // gets a plain import.
-  const isChecked =
-    isOpen &&
-    (await client.admin
-      .importDefinitions(definitions, { dryRun: true, prune, onPlan })
-      .then(() => true, falseIf('Unsupported')))
-  if (isChecked) await importWithFirstUsers(client, definitions, admin, options)
-  else await client.admin.importDefinitions(definitions, { prune, onPlan })
+  const isOpen = admin !== undefined && (await isOpenCluster(client).catch(falseIfForbidden))
+  if (!isOpen) return await client.admin.importDefinitions(definitions, { prune, onPlan })
+  // Validate the import with a dry run before creating the first user.
+  await client.admin.importDefinitions(definitions, { dryRun: true, prune, onPlan })
+  await importWithFirstUsers(client, definitions, admin, options)
 }
 
-function falseIf(...codes: readonly MeshError['code'][]): (error: unknown) => false {
-  return (error) => {
-    if (error instanceof MeshError && codes.includes(error.code)) return false
-    throw error
-  }
+function falseIfForbidden(error: unknown): false {
+  if (error instanceof MeshError && error.code === 'Forbidden') return false
+  throw error
 }
 
 /**

@@ -83,14 +83,8 @@ function ageOf(oldestMs: number | undefined): number {
   return oldestMs === undefined ? 0 : Math.max(0, Math.round(Date.now() - oldestMs))
 }
 
-/** Returns an empty list if the node's release does not support this query. */
 async function consumerGroupsOf(client: Client, stream: string | undefined, options: Flags) {
-  try {
-    return (await client.admin.consumerGroups({ stream, consistent: !options.local })).map(consumerGroupRowOf)
-  } catch (error) {
-    if (error instanceof MeshError && error.code === 'Unsupported') return []
-    throw error
-  }
+  return (await client.admin.consumerGroups({ stream, consistent: !options.local })).map(consumerGroupRowOf)
 }
 
 function isGroup(stats: QueueStats): stats is QueueStats & { readonly group: GroupStats } {

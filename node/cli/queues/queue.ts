@@ -1,8 +1,7 @@
 /** `meshmq queue`: shows, creates, binds, pauses, purges and deletes queues. */
 
 import type { Command } from 'commander'
-import type { BullmqQueue, Client, Queue, QueueStats } from '../../../client/index.ts'
-import { MeshError } from '../../../wire/errors.ts'
+import type { Queue, QueueStats } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -162,7 +161,7 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
     async (client) =>
       [
         await client.admin.queues({ consistent: options.local !== true }),
-        options.json || options.local ? [] : await bullmqQueuesOf(client, pattern),
+        options.json || options.local ? [] : await readBullmqQueues(client, pattern),
       ] as const,
   )
   const queues = all.filter(({ queue }) => pattern === undefined || nameMatches(pattern, queue))
@@ -174,12 +173,6 @@ async function listQueues(pattern: string | undefined, options: QueueCommandOpti
   if (showsBullmq && queues.length > 0) await printLine('')
   if (showsBullmq) await printBullmqQueues(bullmq)
   else if (bullmq.length > 0) printNote(`BullMQ has ${bullmq.length} more: see meshmq redis bullmq`)
-}
-
-function bullmqQueuesOf(client: Client, pattern: string | undefined): Promise<BullmqQueue[]> {
-  // A node of an older release does not know the query, and refuses it as forbidden if the user lacks `observe`.
-  const isUnknown = (error: unknown) => error instanceof MeshError && ['Unsupported', 'Forbidden'].includes(error.code)
-  return readBullmqQueues(client, pattern).catch((error) => (isUnknown(error) ? [] : Promise.reject(error)))
 }
 
 async function printQueues(queues: readonly QueueStats[]): Promise<void> {

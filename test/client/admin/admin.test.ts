@@ -3,14 +3,8 @@ import { topic } from '../../../client/index.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { connected, watched } from '../support/scene.ts'
 
-async function operating() {
-  return await connected({}, (node) => {
-    node.welcomeFields = { machineVersion: 4 }
-  })
-}
-
 it('Operators set, unset and list overrides of queue settings', async () => {
-  const { node, clock, client } = await operating()
+  const { node, clock, client } = await connected()
   const calls = [
     client.admin.setQueues('orders.*', { visibilityTimeoutMs: 5_000 }),
     client.admin.unsetQueues('orders.*', ['visibilityTimeoutMs']),
@@ -32,7 +26,7 @@ it('Operators set, unset and list overrides of queue settings', async () => {
 })
 
 it('Settings that a queue does not have, or that cannot change, are rejected by name', async () => {
-  const { node, client } = await operating()
+  const { node, client } = await connected()
   const { admin } = client
   await expect(admin.setQueues('a', { durable: true } as object)).rejects.toThrow("setQueues has no option 'durable'")
   await expect(admin.setQueues('a', {})).rejects.toThrow('setQueues needs a setting: visibilityTimeoutMs')
@@ -43,7 +37,7 @@ it('Settings that a queue does not have, or that cannot change, are rejected by 
 })
 
 it('The route of a topic is a linearizable query, and a pattern is rejected', async () => {
-  const { node, clock, client } = await operating()
+  const { node, clock, client } = await connected()
   await expect(client.admin.route('orders.*')).rejects.toThrow('only patterns have wildcards')
   const asked = watched(client.admin.route(topic('orders.created')))
   await clock.settle()
@@ -52,4 +46,28 @@ it('The route of a topic is a linearizable query, and a pattern is rejected', as
   node.socket.say(FrameKind.answer, { id: node.queries[0]!.id, value })
   await clock.settle()
   expect(asked.value).toEqual(value)
+})
+
+it.each([
+  ["there is no query 'nodes'", 'Unsupported'],
+  ['the query has no valid cursor', 'Protocol'],
+])('A query that a node refuses with "%s" rejects with %s', async (message, code) => {
+  const { node, clock, client } = await connected()
+  const asked = watched(client.admin.nodes())
+  await clock.settle()
+  node.socket.say(FrameKind.answer, { id: node.queries[0]!.id, code: 'Protocol', message })
+  await clock.settle()
+  expect(asked.error).toMatchObject({ code, message: expect.stringContaining(message) })
+})
+
+it('A call with an aborted signal rejects, and sends nothing', async () => {
+  const { node, clock, client } = await connected()
+  const signal = AbortSignal.abort()
+  const calls = [
+    watched(client.listen('a', () => {}, { signal })),
+    watched(client.queue('q').redrive({ ids: [], signal })),
+  ]
+  await clock.settle()
+  for (const { error } of calls) expect(error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
+  expect([node.queries, node.commands]).toEqual([[], []])
 })

@@ -102,7 +102,7 @@ it('a refused call deletes nothing', async () => {
   expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 1 })
 })
 
-it('purge takes the false of `condition && options` as no options, like release 0.4.0', async () => {
+it('purge takes the false of `condition && options` as no options', async () => {
   const queue = client.queue('drafts')
   await queue.declare()
   await queue.send(1)
@@ -111,14 +111,5 @@ it('purge takes the false of `condition && options` as no options, like release 
 
 it('an import refuses a dryRun that is not a boolean', async () => {
   const importing = client.admin.importDefinitions(await client.admin.exportDefinitions(), { dryRun: 'true' as never })
-  await expect(importing).rejects.toThrow('dryRun of importDefinitions must be true or false')
-})
-
-it('a destructive call can still be the callback of map', async () => {
-  const queue = client.queue('bound')
-  await queue.declare()
-  for (const pattern of ['a', 'b']) await queue.bind(pattern)
-  await Promise.all(['a', 'b'].map(queue.unbind, queue))
-  await client.publish('b', 1, { requireQueue: false })
-  expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 0 })
+  await expect(importing).rejects.toThrow('dryRun must be true or false')
 })

@@ -78,12 +78,13 @@ it('connect takes options after the servers, and rejects servers or options that
   await expect(connect(options, options)).rejects.toThrow('or the options alone')
 })
 
-it('connect takes servers in a Set, and a token that a configuration file holds as a number', async () => {
-  const { node } = await connected({ servers: new Set(['ws://a:1']) as never, token: 12345 as never })
+it('connect takes a token that a configuration file holds as a number, and servers only as a string or an array', async () => {
+  const { node } = await connected({ token: 12345 as never })
   expect(node.hellos).toEqual([expect.objectContaining({ token: '12345' })])
   const connect = (servers: unknown) => connectWith(node.openSocket, { servers: servers as string[] })
   await expect(connect(new URL('ws://a:1'))).rejects.toThrow('servers must be an address')
-  await expect(connect(new Set())).rejects.toThrow('no servers to connect to')
+  await expect(connect(new Set(['ws://a:1']))).rejects.toThrow('servers must be an address')
+  await expect(connect([])).rejects.toThrow('no servers to connect to')
 })
 
 describe('the option tls', () => {

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { openBrowserSocket } from '../../../client/connection/browser-socket.ts'
 import { openWebSocket } from '../../../client/connection/ws-socket.ts'
-import { connect, type OpenSocket, type Socket } from '../../../client/index.ts'
+import { type ClientSocket, connect, type OpenClientSocket } from '../../../client/index.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { encodeSessionFrame, type Welcome } from '../../../wire/frames/session.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -28,9 +28,9 @@ afterEach(async () => {
 })
 
 /** The events of a socket, in order. */
-function opened(openSocket: OpenSocket, address: string) {
+function opened(openSocket: OpenClientSocket, address: string) {
   const events: string[] = []
-  const socket: Socket = openSocket(address, {
+  const socket: ClientSocket = openSocket(address, {
     onOpen: () => events.push('open'),
     onFrame: (frame) => events.push(`frame ${Buffer.from(frame).toString('hex')}`),
     onClose: (reason) => events.push(`close ${reason}`),
@@ -38,7 +38,7 @@ function opened(openSocket: OpenSocket, address: string) {
   return { events, socket }
 }
 
-const adapters: [string, OpenSocket, () => void][] = [
+const adapters: [string, OpenClientSocket, () => void][] = [
   ['ws', openWebSocket, () => {}],
   [
     'the browser',

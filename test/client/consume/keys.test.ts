@@ -1,17 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
 import { consuming } from '../support/consuming.ts'
-import { connected, watched } from '../support/scene.ts'
+import { connected } from '../support/scene.ts'
 import type { ScriptedNode } from '../support/scripted-node.ts'
 
-const ofVersion = (machineVersion: number) => (node: ScriptedNode) => {
+const confirming = (node: ScriptedNode) => {
   node.auto.confirm = true
-  node.welcomeFields = { machineVersion }
 }
 
 describe('a key and a priority', () => {
   it('travel with a publish, a send and the messages of a batch', async () => {
-    const { node, clock, client } = await connected({}, ofVersion(4))
+    const { node, clock, client } = await connected({}, confirming)
     const calls = [
       client.publish('a', 0, { key: 'acme', priority: 9 }),
       client.queue('jobs').send(1, { key: 'acme', delayMs: 5 }),
@@ -28,14 +27,6 @@ describe('a key and a priority', () => {
     ])
   })
 
-  it('wait for a cluster that supports them', async () => {
-    const { node, clock, client } = await connected({}, ofVersion(3))
-    const published = watched(client.publish('a', 0, { key: 'acme' }))
-    await clock.settle()
-    expect(published.isSettled).toBe(false)
-    expect(node.queries).toMatchObject([{ what: 'cluster' }])
-  })
-
   it.each<[object, string]>([
     [{ key: '' }, 'key is empty'],
     [{ key: 7 }, 'key must be a string, not number'],
@@ -46,7 +37,7 @@ describe('a key and a priority', () => {
     [{ priority: -1 }, 'priority must be a whole number from 0 to 255, not -1'],
     [{ priority: '9' }, 'priority must be a whole number from 0 to 255, not a string'],
   ])('are rejected with the reason: %j', async (options, reason) => {
-    const { client } = await connected({}, ofVersion(4))
+    const { client } = await connected({}, confirming)
     const error = { code: 'Validation', message: expect.stringContaining(reason) }
     await expect(client.publish('a', 0, options)).rejects.toMatchObject(error)
     await expect(client.queue('jobs').send(0, options)).rejects.toMatchObject(error)

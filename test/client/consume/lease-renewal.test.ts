@@ -7,7 +7,7 @@ import { ManualClock } from '../support/manual-clock.ts'
 import { connected, watched } from '../support/scene.ts'
 import { ScriptedNode } from '../support/scripted-node.ts'
 
-const { accepted, extended } = SettleOutcome
+const { accepted, kept } = SettleOutcome
 const TEN = Array.from({ length: 10 }, (_, i) => i)
 
 /** A subscription whose handler takes `handlerMs` for each message, on a cluster model that expires leases. */
@@ -84,7 +84,7 @@ describe('an extension', () => {
     await clock.settle()
     await ack
     expect(settlesOf(node)).toEqual([
-      [extended, 1, 1],
+      [kept, 1, 1],
       [accepted, 1, 1],
     ])
   })

@@ -7,7 +7,7 @@ import { settlesOf } from '../support/consuming.ts'
 import { connected, lose, reopen, type Scene, watched } from '../support/scene.ts'
 import type { ScriptedNode } from '../support/scripted-node.ts'
 
-const { accepted, released, extended } = SettleOutcome
+const { accepted, failed, postponed, extended } = SettleOutcome
 
 interface ReceiveScene extends Scene {
   readonly receive: { value: Message[] | undefined; error: unknown; isSettled: boolean }
@@ -100,7 +100,7 @@ describe('a receive', () => {
     await Promise.all([a!.ack(), b!.nack(), clock.settle()])
     expect(settlesOf(node)).toEqual([
       [accepted, 1, 1],
-      [released, 2, 1],
+      [failed, 2, 1],
     ])
     await clock.advance(6000)
     expect(settlesOf(node).slice(2)).toEqual([[extended, 3, 1]])
@@ -312,7 +312,7 @@ describe('a receive without an answer', () => {
     expect(bodies(receive.value)).toEqual(['a'])
     node.socket.deliver(consumer, 2, ['b'])
     await clock.settle()
-    expect(settlesOf(node).filter(([outcome]) => outcome !== extended)).toEqual([[released, 2, 1]])
+    expect(settlesOf(node).filter(([outcome]) => outcome !== extended)).toEqual([[postponed, 2, 1]])
     await Promise.all([receive.value![0]!.ack(), clock.settle()])
     await clock.settle()
     expect(node.controls.at(-1)!.command).toMatchObject({ type: 'cancel', consumer })

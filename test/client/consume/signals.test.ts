@@ -34,7 +34,6 @@ const queries: readonly [string, Call][] = [
 const silent = () =>
   connected({}, (node) => {
     node.auto.control = false
-    node.welcomeFields = { machineVersion: 4 }
   })
 
 describe('an aborted signal', () => {
@@ -134,14 +133,11 @@ describe('a signal that is aborted later', () => {
   })
 })
 
-describe('a call that had no options in release 0.1.0', () => {
-  it('still ignores what else is passed in their place', async () => {
-    const { clock, client, held, consumer, node } = await consuming()
+describe('ack as a callback', () => {
+  it('ignores the value that it gets in place of options', async () => {
+    const { clock, held, consumer, node } = await consuming()
     node.socket.deliver(consumer, 1, ['a'])
-    const queue = client.queue('q')
-    const bound = watched(Promise.all(['a', 'b'].map(queue.bind, queue)))
     await clock.settle()
-    expect(bound).toMatchObject({ isSettled: true, error: undefined })
     const [message] = held.messages
     const acked = watched(Promise.resolve({ rows: 1 }).then(message!.ack.bind(message)))
     await clock.settle()

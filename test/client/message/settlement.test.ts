@@ -1,17 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { PermanentError, RetryAfterError, type SubscribeOptions } from '../../../client/index.ts'
-import { FrameKind } from '../../../wire/frame.ts'
+import { PermanentError, RetryAfterError } from '../../../client/index.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { type ConsumerScene, consuming, settlesOf } from '../support/consuming.ts'
 
 const { accepted, released, rejected, extended, postponed, failed, kept } = SettleOutcome
-
-/** A client whose cluster runs this machine version. */
-async function consumingUnder(machineVersion: number | undefined, options: SubscribeOptions = {}) {
-  return await consuming(options, (node) => {
-    node.welcomeFields = machineVersion === undefined ? {} : { machineVersion }
-  })
-}
 
 /** Delivers a message in its third attempt to a handler that throws this value. Returns the settle that is sent. */
 async function settleAfter(thrown: unknown, { node, clock, held, consumer }: ConsumerScene) {
@@ -24,41 +16,32 @@ async function settleAfter(thrown: unknown, { node, clock, held, consumer }: Con
 
 describe('a handler that throws', () => {
   it('fails its message, and leaves the backoff to the queue', async () => {
-    const item = await settleAfter(new Error('no mail server'), await consumingUnder(4))
+    const item = await settleAfter(new Error('no mail server'), await consuming())
     expect(item).toMatchObject({ outcome: failed, ms: 200, error: 'no mail server' })
   })
 
   it('fails its message with the backoff of the subscription, if it has one', async () => {
-    const item = await settleAfter(new Error('busy'), await consumingUnder(4, { retry: { initialMs: 10 } }))
+    const item = await settleAfter(new Error('busy'), await consuming({ retry: { initialMs: 10 } }))
     expect(item).toMatchObject({ outcome: released, ms: 20, error: 'busy' })
   })
 
   it('RetryAfterError postpones its message, and the log has no error', async () => {
-    const item = await settleAfter(new RetryAfterError(5_000), await consumingUnder(4))
+    const item = await settleAfter(new RetryAfterError(5_000), await consuming())
     expect(item).toEqual({ consumer: 101, firstDelivery: 1, count: 1, outcome: postponed, ms: 5_000 })
   })
 
   it('PermanentError rejects its message, and says why', async () => {
-    const item = await settleAfter(new PermanentError('no address'), await consumingUnder(4))
+    const item = await settleAfter(new PermanentError('no address'), await consuming())
     expect(item).toMatchObject({ outcome: rejected, ms: 0, error: 'no address' })
   })
 
   it('a long text is truncated, and a value without a message is described', async () => {
-    const { error } = (await settleAfter(new Error('x'.repeat(5_000)), await consumingUnder(4)))!
+    const { error } = (await settleAfter(new Error('x'.repeat(5_000)), await consuming()))!
     expect(error).toHaveLength(1_000)
     expect(error).toMatch(/^xxx.*5000 characters in all\)$/)
-    expect(await settleAfter(null, await consumingUnder(4))).toMatchObject({
+    expect(await settleAfter(null, await consuming())).toMatchObject({
       error: 'the handler threw null',
     })
-  })
-
-  it.each([
-    [new Error('busy'), released, 200],
-    [new RetryAfterError(5_000), released, 5_000],
-    [new PermanentError('never'), rejected, 0],
-  ])('downgrades the settle for a cluster of release 0.1.0: %s', async (thrown, outcome, ms) => {
-    const item = await settleAfter(thrown, await consumingUnder(undefined))
-    expect(item).toEqual({ consumer: 101, firstDelivery: 1, count: 1, outcome, ms })
   })
 })
 
@@ -67,7 +50,7 @@ it('RetryAfterError throws for an invalid delay', () => {
 })
 
 it('An application settles messages explicitly, with or without a failure and its reason', async () => {
-  const { node, clock, held, consumer } = await consumingUnder(4)
+  const { node, clock, held, consumer } = await consuming()
   node.socket.deliver(consumer, 1, ['a', 'b', 'c', 'd', 'e', 'f'], { attempt: 2 })
   await clock.settle()
   const [a, b, c, d, e, f] = held.messages
@@ -91,7 +74,7 @@ it('An application settles messages explicitly, with or without a failure and it
 })
 
 it('Long errors of many messages travel in frames of bounded size', async () => {
-  const { node, clock, held, consumer } = await consumingUnder(4, { prefetch: 1_000 })
+  const { node, clock, held, consumer } = await consuming({ prefetch: 1_000 })
   node.socket.deliver(consumer, 1, Array(1_000).fill('x'))
   await clock.settle()
   for (let i = 0; i < 1_000; i++) held.finish(i, new Error(`${i} ${'€'.repeat(900)}`))
@@ -101,7 +84,7 @@ it('Long errors of many messages travel in frames of bounded size', async () => 
 })
 
 it('An explicit extension is sent as kept, and automatic renewals as extended', async () => {
-  const { node, clock, held, consumer } = await consumingUnder(4)
+  const { node, clock, held, consumer } = await consuming()
   node.socket.deliver(consumer, 1, ['a', 'b'])
   await clock.settle()
   void held.messages[0]!.extend(60_000)
@@ -115,7 +98,7 @@ it('An explicit extension is sent as kept, and automatic renewals as extended', 
 
 describe('a subscription that closes', () => {
   it('lists the dispatched messages, and those whose settles are unconfirmed', async () => {
-    const { node, clock, held, consumer, subscription } = await consumingUnder(4, { prefetch: 9, concurrency: 4 })
+    const { node, clock, held, consumer, subscription } = await consuming({ prefetch: 9, concurrency: 4 })
     node.socket.deliver(consumer, 1, Array(9).fill('x'))
     await clock.settle()
     node.auto.settle = false
@@ -126,7 +109,7 @@ describe('a subscription that closes', () => {
   })
 
   it('requeues its messages without a failure, if another subscription’s consumer delivered them', async () => {
-    const scene = await consumingUnder(4, { concurrency: 1, prefetch: 1 })
+    const scene = await consuming({ concurrency: 1, prefetch: 1 })
     const { node, clock, client, consumer } = scene
     const never = () => new Promise(() => {})
     const subscribing = client.subscribe('orders.*', never, { queue: 'q', concurrency: 1, prefetch: 1 })
@@ -143,29 +126,8 @@ describe('a subscription that closes', () => {
   })
 })
 
-it('A client that was attached during an upgrade detects the new machine version', async () => {
-  const { node, clock, held, consumer } = await consumingUnder(3)
-  const fail = async (delivery: number) => {
-    node.socket.deliver(consumer, delivery, ['x'])
-    await clock.settle()
-    held.finish(delivery - 1, new Error('busy'))
-    await clock.settle()
-  }
-  await fail(1)
-  await fail(2)
-  expect(node.queries.map(({ what }) => what)).toEqual(['cluster'])
-  node.socket.say(FrameKind.answer, { id: node.queries[0]!.id, value: { machine: { version: 4 } } })
-  await clock.settle()
-  await fail(3)
-  expect(settlesOf(node)).toEqual([
-    [released, 1, 1],
-    [released, 2, 1],
-    [failed, 3, 1],
-  ])
-})
-
 it('A dead letter carries its records, the latest first', async () => {
-  const { node, clock, held, consumer } = await consumingUnder(4)
+  const { node, clock, held, consumer } = await consuming()
   const deaths = [
     { queue: 'second', reason: 'rejected', attempts: 1, count: 1, wallMs: 2_000 },
     { queue: 'first', reason: 'failed', attempts: 5, count: 2, wallMs: 1_000, error: 'no address' },

@@ -28,7 +28,6 @@ async function logging() {
     lines,
     ...(await connected({ logger }, (node) => {
       node.auto.confirm = true
-      node.welcomeFields = { machineVersion: 4 }
     })),
   }
 }

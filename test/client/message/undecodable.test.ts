@@ -9,7 +9,7 @@ import { decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 import { consuming, settlesOf } from '../support/consuming.ts'
 import { connected, watched } from '../support/scene.ts'
 
-const { accepted, released } = SettleOutcome
+const { accepted, failed } = SettleOutcome
 /** A string that is cut short, and properties that are not an object. */
 const corrupt = [Uint8Array.of(0, 0xd9), Uint8Array.of(1, 1, 0, 0, 0, 5, 1)]
 
@@ -35,9 +35,9 @@ describe('a message that cannot be decoded', () => {
     expect(bodies).toEqual(['good'])
     expect(settlesOf(node)).toEqual([
       [accepted, 4, 1],
-      [released, 1, 1],
-      [released, 2, 1],
-      [released, 3, 1],
+      [failed, 1, 1],
+      [failed, 2, 1],
+      [failed, 3, 1],
     ])
     expect(node.settles.flatMap(({ items }) => items.map(({ ms }) => ms))).toEqual([0, 100, 800, 30_000])
     expect(lines).toContainEqual(
@@ -58,7 +58,7 @@ describe('a message that cannot be decoded', () => {
     node.socket.deliver(node.lastId, 51, ['good'])
     await clock.settle()
     expect(next.value?.value.body).toBe('good')
-    expect(settlesOf(node)).toEqual([[released, 1, 50]])
+    expect(settlesOf(node)).toEqual(Array.from({ length: 50 }, (_, i) => [failed, i + 1, 1]))
   })
 
   it('is returned by a receive, so that an application can inspect its bytes and reject it', async () => {

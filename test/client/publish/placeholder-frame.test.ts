@@ -68,7 +68,7 @@ class Strict {
 }
 
 function isPoison(command: ControlCommand | undefined): boolean {
-  return command?.type === 'declareQueue' && command.queue === 'poison'
+  return command?.type === 'configureQueue' && command.queue === 'poison'
 }
 
 describe('a frame that the node rejects', () => {

@@ -1,15 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { FrameKind } from '../../../wire/frame.ts'
 import { connected, lose, reopen, watched } from '../support/scene.ts'
 
-const version4 = (node: { welcomeFields: object; auto: { confirm: boolean } }) => {
-  node.welcomeFields = { machineVersion: 4 }
+const confirming = (node: { auto: { confirm: boolean } }) => {
   node.auto.confirm = true
 }
 
 describe('requireQueue', () => {
   it('travels with the messages that have it, and is no attribute of the others', async () => {
-    const { node, clock, client } = await connected({}, version4)
+    const { node, clock, client } = await connected({}, confirming)
     void client.publish('a', 1, { requireQueue: true })
     void client.publish('a', 2, { requireQueue: false })
     void client.publish('a', 3)
@@ -18,7 +16,7 @@ describe('requireQueue', () => {
   })
 
   it('is the default of a client that was connected with it, but not for messages to one queue', async () => {
-    const { node, clock, client } = await connected({ requireQueue: true }, version4)
+    const { node, clock, client } = await connected({ requireQueue: true }, confirming)
     void client.publish('a', 1)
     void client.publish('a', 2, { headers: { x: 'y' } })
     void client.publish('a', 3, { requireQueue: false })
@@ -29,18 +27,8 @@ describe('requireQueue', () => {
     expect(node.publishes[0]!.attributes).toEqual([required, required, {}, required, {}])
   })
 
-  it('waits for the machine version that supports it, and fails at the deadline', async () => {
-    const { node, clock, client } = await connected()
-    const published = watched(client.publish('a', 1, { requireQueue: true, timeoutMs: 400 }))
-    await clock.settle()
-    await clock.advance(400)
-    expect(published.isSettled).toBe(true)
-    expect(published.error).toMatchObject({ outcome: 'not-applied' })
-    expect(node.publishes).toEqual([])
-  })
-
   it('must be true or false', async () => {
-    const { client, node } = await connected({}, version4)
+    const { client, node } = await connected({}, confirming)
     const wrong = { requireQueue: 'yes' } as never
     await expect(client.publish('a', 1, wrong)).rejects.toThrow('requireQueue must be true or false, not a string')
     expect(node.publishes).toEqual([])
@@ -49,7 +37,7 @@ describe('requireQueue', () => {
 
 describe('dedupId', () => {
   it('travels with its time, which is five minutes if it is not given', async () => {
-    const { node, clock, client } = await connected({}, version4)
+    const { node, clock, client } = await connected({}, confirming)
     void client.publish('a', 1, { dedupId: 'x' })
     void client.queue('jobs').send(2, { dedupId: 'y', dedupMs: 1_000 })
     await clock.settle()
@@ -61,9 +49,7 @@ describe('dedupId', () => {
   })
 
   it('gives the id of the first message if the cluster knows it, also when that is learnt after a lost connection', async () => {
-    const scene = await connected({}, (node) => {
-      node.welcomeFields = { machineVersion: 4 }
-    })
+    const scene = await connected()
     const { node, clock, client } = scene
     const calls = [1, 2, 3].map((body) => watched(client.publish('a', body, { dedupId: 'x' })))
     await clock.settle()
@@ -73,7 +59,7 @@ describe('dedupId', () => {
     await lose(scene)
     await reopen(scene)
     const outcomes = [{ sequence: 3, result: { session: 4096, sequence: 1 } }]
-    node.socket.welcome({ lastSequence: 3, outcomes, machineVersion: 4 })
+    node.socket.welcome({ lastSequence: 3, outcomes })
     await clock.settle()
     expect([calls[0]!.value, calls[2]!.value]).toEqual([{ id: '0-4096-1' }, { id: '0-4096-1', duplicate: true }])
   })
@@ -87,34 +73,15 @@ describe('dedupId', () => {
     [{ dedupId: 'x', dedupMs: 0 }, 'dedupMs must be a number above 0'],
     [{ dedupId: 'x', dedupMs: 8 * 86_400_000 }, 'dedupMs must be from 0 to 604800000'],
   ])('is rejected as in %j', async (options, message) => {
-    const { client, node } = await connected({}, version4)
+    const { client, node } = await connected({}, confirming)
     await expect(client.publish('a', 1, options as never)).rejects.toThrow(message)
     expect(node.publishes).toEqual([])
   })
 })
 
-it('sends no unique or debounced job to a cluster of machine version 6', async () => {
-  const { node, clock, client } = await connected({}, (node) => {
-    node.welcomeFields = { machineVersion: 6 }
-  })
-  const [unique, timeout] = [{ dedupId: 'a', dedupUntil: 'ended' }, { timeoutMs: 400 }] as const
-  const calls = [
-    watched(client.queue('q').send(1, { dedupId: 'a', debounce: true, maxAttempts: 1, ...timeout })),
-    watched(client.transaction((tx) => tx.send('q', 1, unique), timeout)),
-    watched(client.flow({ queue: 'q', body: 1, ...unique }, timeout)),
-  ]
-  await clock.settle()
-  for (const { id } of node.queries.splice(0))
-    node.socket.say(FrameKind.answer, { id, value: { machine: { version: 6 } } })
-  await clock.advance(400)
-  const message = expect.stringContaining('unique and debounced jobs')
-  for (const { error } of calls) expect(error).toMatchObject({ code: 'Unsupported', outcome: 'not-applied', message })
-  expect(node.publishes).toEqual([])
-})
-
 describe('deliverAt', () => {
   it('is a date or milliseconds', async () => {
-    const { node, clock, client } = await connected({}, version4)
+    const { node, clock, client } = await connected({}, confirming)
     const date = new Date('2027-01-31T09:00Z')
     void client.publish('a', 1, { deliverAt: date })
     void client.queue('jobs').send(2, { deliverAt: date.getTime(), ttlMs: 5 })
@@ -131,7 +98,7 @@ describe('deliverAt', () => {
     ['infinity', { deliverAt: Number.POSITIVE_INFINITY }, 'not Infinity'],
     ['a delay beside it', { deliverAt: new Date(), delayMs: 0 }, 'delayMs or deliverAt, not both'],
   ])('rejects %s', async (_, options, reason) => {
-    const { node, client } = await connected({}, version4)
+    const { node, client } = await connected({}, confirming)
     await expect(client.publish('a', 1, options)).rejects.toMatchObject({
       code: 'Validation',
       message: expect.stringContaining(reason),

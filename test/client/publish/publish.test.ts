@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { FrameKind } from '../../../wire/frame.ts'
 import { limits } from '../../../wire/limits.ts'
-import { connected, lose, publishAll, reopen, watched } from '../support/scene.ts'
+import { connected, lose, publishAll, reopen } from '../support/scene.ts'
 
 describe('publishing', () => {
   it('batches the messages of one event-loop turn into one frame, in order, and resolves with ids when they are confirmed', async () => {
@@ -101,9 +100,7 @@ describe('publishing', () => {
   })
 
   it('takes a message of full size and rejects one byte more', async () => {
-    const { node, clock, client } = await connected({}, (scripted) => {
-      scripted.welcomeFields = { machineVersion: 4 }
-    })
+    const { node, clock, client } = await connected()
     // Flags, and the head of a byte string.
     const overhead = 6
     void client.publish('a', new Uint8Array(limits.messageBytesMax - overhead))
@@ -111,26 +108,6 @@ describe('publishing', () => {
     await expect(tooLarge).rejects.toMatchObject({ code: 'PayloadTooLarge', outcome: 'not-applied' })
     await clock.settle()
     expect(node.publishes).toHaveLength(1)
-  })
-
-  it('waits with a message above 1 MiB while the cluster has an older node, then fails and names that node', async () => {
-    const { node, clock, client } = await connected()
-    const late = watched(client.publish('a', new Uint8Array(2_000_000), { timeoutMs: 400 }))
-    const sent = watched(client.publish('a', new Uint8Array(2_000_000)))
-    await clock.settle()
-    const respond = (machine: object) => {
-      for (const { id } of node.queries.splice(0)) node.socket.say(FrameKind.answer, { id, value: { machine } })
-    }
-    respond({ version: 3, waitsFor: ['n3 runs release dd7a707'] })
-    await clock.settle()
-    expect(late.error).toMatchObject({ code: 'PayloadTooLarge', outcome: 'not-applied' })
-    expect(String(late.error)).toContain('above the limit of 1048576: the cluster has no larger messages yet: n3 runs')
-    await clock.advance(500)
-    expect(node.publishes).toHaveLength(0)
-    respond({ version: 4 })
-    await clock.settle()
-    expect(node.publishes).toHaveLength(1)
-    expect(sent.isSettled).toBe(false)
   })
 
   it('has encoded the body when it returns, so that later changes are not sent', async () => {

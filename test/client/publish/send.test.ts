@@ -1,26 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { FrameKind } from '../../../wire/frame.ts'
 import { Held } from '../../support/held.ts'
 import { connected, lose, reopen, type Scene, watched } from '../support/scene.ts'
 
-/** A client whose node has reported this machine version. */
-async function connectedTo(machineVersion: number | undefined): Promise<Scene> {
-  const scene = await connected({}, (node) => {
+function confirming(): Promise<Scene> {
+  return connected({}, (node) => {
     node.auto.confirm = true
-    node.welcomeFields = machineVersion === undefined ? {} : { machineVersion }
   })
-  return scene
-}
-
-/** Responds to all pending cluster queries. */
-function reportVersion({ node }: Scene, version: number): void {
-  for (const { id } of node.queries.splice(0))
-    node.socket.say(FrameKind.answer, { id, value: { machine: { version } } })
 }
 
 describe('send', () => {
   it('puts a message into one queue, in the order of all publishes', async () => {
-    const { node, clock, client } = await connectedTo(4)
+    const { node, clock, client } = await confirming()
     const calls = [
       client.publish('a', 1),
       client.queue('jobs').send(2, { headers: { x: 'y' } }),
@@ -32,54 +22,17 @@ describe('send', () => {
     expect(node.queries).toEqual([])
   })
 
-  it('waits until the cluster is upgraded, and keeps order and body', async () => {
-    const scene = await connectedTo(undefined)
-    const { node, clock, client } = scene
-    const body = { n: 1 }
-    const sent = watched(client.queue('jobs').send(body))
-    body.n = 2
-    await clock.settle()
-    reportVersion(scene, 3)
-    await clock.advance(250)
-    const next = watched(client.queue('jobs').send(body))
-    await clock.settle()
-    expect(node.publishes).toEqual([])
-    reportVersion(scene, 4)
-    await clock.settle()
-    expect(node.publishes.flatMap(({ bodies }) => bodies)).toEqual([{ n: 1 }, { n: 2 }])
-    expect([sent.isSettled, next.isSettled]).toEqual([true, true])
-  })
-
   it('is waited for by close', async () => {
-    const scene = await connectedTo(3)
+    const scene = await confirming()
     const sent = watched(scene.client.queue('jobs').send(1))
     const closed = scene.client.close()
-    await scene.clock.settle()
-    reportVersion(scene, 4)
     await scene.clock.settle()
     await closed
     expect(sent.value).toEqual({ id: '0-4096-1' })
   })
 
-  it('fails as Unsupported at its deadline if an older node stays, and can be aborted before', async () => {
-    const scene = await connectedTo(3)
-    const { clock, client } = scene
-    const late = watched(client.queue('jobs').send(1, { timeoutMs: 400 }))
-    const abort = new AbortController()
-    const aborted = watched(client.queue('jobs').send(1, { signal: abort.signal }))
-    const early = watched(client.queue('jobs').send(1, { signal: AbortSignal.abort() }))
-    await clock.settle()
-    expect(early.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
-    abort.abort()
-    reportVersion(scene, 3)
-    await clock.advance(400)
-    expect(late.error).toMatchObject({ code: 'Unsupported', outcome: 'not-applied' })
-    expect(aborted.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
-    expect(scene.node.publishes).toEqual([])
-  })
-
   it('rejects a bad name, an unknown option and a closed client', async () => {
-    const { client, clock } = await connectedTo(4)
+    const { client, clock } = await confirming()
     await expect(client.queue('a..b').send(1)).rejects.toMatchObject({ code: 'Validation' })
     const message = /^send has no option 'ttl'; it has /
     await expect(client.queue('a').send(1, { ttl: 5 } as object)).rejects.toThrow(message)
@@ -91,8 +44,8 @@ describe('send', () => {
 })
 
 describe('declare', () => {
-  it('sends only the settings that the application gave, if the cluster supports that', async () => {
-    const { node, clock, client } = await connectedTo(4)
+  it('sends only the settings that the application gave', async () => {
+    const { node, clock, client } = await confirming()
     const declared = [client.queue('a').declare(), client.queue('b').declare({ durable: false, exclusive: undefined })]
     await clock.settle()
     await Promise.all(declared)
@@ -105,7 +58,7 @@ describe('declare', () => {
 
 describe('purge', () => {
   it('says how many messages it has deleted', async () => {
-    const { node, clock, client } = await connectedTo(4)
+    const { node, clock, client } = await confirming()
     node.auto.control = false
     const purged = watched(client.queue('jobs').purge())
     await clock.settle()
@@ -118,7 +71,7 @@ describe('purge', () => {
 
 describe('consume', () => {
   async function consuming() {
-    const scene = await connectedTo(4)
+    const scene = await confirming()
     const held = new Held()
     const consuming = scene.client.queue('jobs').consume(held.handler, { concurrency: 2 })
     await scene.clock.settle()
@@ -143,7 +96,7 @@ describe('consume', () => {
     scene.node.socket.fault('SessionLost')
     await scene.clock.settle()
     await reopen(scene)
-    scene.node.socket.welcome({ session: 8192, machineVersion: 4 })
+    scene.node.socket.welcome({ session: 8192 })
     await scene.clock.settle()
     expect(scene.node.commands).toEqual(['consume', 'consume'])
     scene.node.socket.outcome({ sequence: 1, code: 'NotFound', message: 'there is no such queue' })
@@ -152,7 +105,7 @@ describe('consume', () => {
   })
 
   it('without a handler gives an iterator', async () => {
-    const { node, clock, client } = await connectedTo(4)
+    const { node, clock, client } = await confirming()
     const jobs = client.queue('jobs').consume()
     await clock.settle()
     const next = watched(jobs.next())
@@ -162,14 +115,14 @@ describe('consume', () => {
   })
 
   it('rejects a pattern in place of a handler, and options that only subscribe has', async () => {
-    const { client } = await connectedTo(4)
+    const { client } = await confirming()
     const queue = client.queue('jobs')
     await expect(queue.consume(() => {}, { queue: 'x' } as object)).rejects.toThrow("consume has no option 'queue'")
     expect(() => queue.consume('orders.*' as never)).toThrow('consume takes an object with its options, not a string')
   })
 
   it('shares the messages of the queue with subscriptions of the same client, which also get what was sent', async () => {
-    const { node, clock, client } = await connectedTo(4)
+    const { node, clock, client } = await confirming()
     const held = new Held()
     const subscribing = client.subscribe('orders.*', held.handler, { queue: 'jobs' })
     await clock.settle()

@@ -3,12 +3,6 @@ import { FrameKind } from '../../../wire/frame.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
 import { connected, type Scene, watched } from '../support/scene.ts'
 
-function operating(): Promise<Scene> {
-  return connected({}, (node) => {
-    node.welcomeFields = { machineVersion: 4 }
-  })
-}
-
 /** Responds to the latest query. */
 async function answer({ node, clock }: Scene, value: unknown): Promise<void> {
   node.socket.say(FrameKind.answer, { id: node.queries.at(-1)!.id, value })
@@ -17,7 +11,7 @@ async function answer({ node, clock }: Scene, value: unknown): Promise<void> {
 
 /** A redrive that the cluster has begun. */
 async function redriving(options: { signal?: AbortSignal } = {}) {
-  const scene = await operating()
+  const scene = await connected()
   const { node, clock, client } = scene
   node.auto.control = false
   const progress: number[] = []
@@ -46,7 +40,7 @@ it('A redrive reports its progress, and resolves with the number of moved messag
 })
 
 it('A move of messages is followed in the same way', async () => {
-  const scene = await operating()
+  const scene = await connected()
   const { node, clock, client } = scene
   const queue = client.queue('billing')
   await expect(queue.move({} as { to: string })).rejects.toThrow('move needs the option `to`')
@@ -87,7 +81,7 @@ it('An aborted redrive is ended in the cluster', async () => {
 })
 
 it('A redrive whose result arrives after the deadline is ended', async () => {
-  const { node, clock, client } = await operating()
+  const { node, clock, client } = await connected()
   node.auto.control = false
   const call = watched(client.queue('dead').redrive())
   await clock.advance(30_000)
@@ -98,7 +92,7 @@ it('A redrive whose result arrives after the deadline is ended', async () => {
 })
 
 it('peek returns messages with their dead-letter records', async () => {
-  const scene = await operating()
+  const scene = await connected()
   const { node, clock, client } = scene
   const peeking = watched(client.queue('dead').peek({ max: 5, origin: 'mails', reason: 'failed' }))
   await clock.settle()
@@ -117,7 +111,7 @@ it('peek returns messages with their dead-letter records', async () => {
 })
 
 it('Dead letters are counted by the queue that they came from', async () => {
-  const scene = await operating()
+  const scene = await connected()
   const counting = watched(scene.client.queue('dead').deadLetterCounts())
   await scene.clock.settle()
   const counts = [{ queue: 'mails', reason: 'failed', messages: 12 }]
@@ -127,7 +121,7 @@ it('Dead letters are counted by the queue that they came from', async () => {
 })
 
 it('Wrong names, reasons and numbers are rejected before anything is sent', async () => {
-  const { node, client } = await operating()
+  const { node, client } = await connected()
   const dead = client.queue('dead')
   await expect(dead.redrive({ to: 'a b' })).rejects.toMatchObject({ code: 'Validation' })
   await expect(dead.redrive({ perSecond: 0 })).rejects.toThrow('perSecond must be a whole number from 1')
@@ -138,7 +132,7 @@ it('Wrong names, reasons and numbers are rejected before anything is sent', asyn
 })
 
 it('The rules for failures are settings of the queue, and null unsets one', async () => {
-  const { node, clock, client } = await operating()
+  const { node, clock, client } = await connected()
   const settings = { maxAttempts: 5, retry: { initialMs: 500 }, deadLetter: 'dead' } as const
   void client.queue('mails').declare(settings)
   void client.queue('mails').declare({ retry: null })

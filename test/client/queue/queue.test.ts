@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Queue } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
-import { FrameKind } from '../../../wire/frame.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { consuming } from '../support/consuming.ts'
 import { connected, watched } from '../support/scene.ts'
@@ -32,38 +31,6 @@ describe('a queue', () => {
     expect(strange.called.error).toMatchObject({ code: 'Precondition' })
     const absent = await refused((queue) => queue.bind('a'), 'NotFound')
     expect(absent.called.error).toMatchObject({ code: 'NotFound' })
-  })
-
-  it.each([
-    [
-      { durable: false },
-      { durable: true, exclusive: false },
-      "the queue 'jobs' is durable, declare asked for durable: false",
-    ],
-    [{}, { durable: false, exclusive: false }, "the queue 'jobs' is not durable, declare asked for durable: true"],
-    [
-      { durable: false, exclusive: true },
-      { durable: true, exclusive: false },
-      "the queue 'jobs' is durable, declare asked for durable: false; it is not exclusive, declare asked for exclusive: true",
-    ],
-    [{}, { durable: true, exclusive: true }, 'other settings: it is exclusive, declare asked for exclusive: false'],
-    [{}, { durable: true, exclusive: false }, 'other settings'],
-  ])('that exists with other settings than %o makes declare say what differs', async (options, stats, message) => {
-    const { node, clock, called } = await refused((queue) => queue.declare(options), 'Precondition', 'other settings')
-    expect(node.queries).toMatchObject([{ what: 'queue', name: 'jobs', consistent: true }])
-    node.socket.say(FrameKind.answer, { id: node.queries[0]!.id, value: stats })
-    await clock.settle()
-    expect(called.error).toMatchObject({ code: 'Precondition', outcome: 'not-applied', message })
-  })
-
-  it('whose settings cannot be queried makes declare reject with the cluster’s error', async () => {
-    const { clock, called } = await refused(
-      (queue) => queue.declare({ durable: false }),
-      'Precondition',
-      'other settings',
-    )
-    await clock.advance(5_000)
-    expect(called.error).toMatchObject({ code: 'Precondition', message: 'other settings' })
   })
 
   it.each<[string, (queue: Queue) => Promise<unknown>]>([

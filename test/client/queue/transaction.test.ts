@@ -8,9 +8,7 @@ const { accepted, postponed, failed } = SettleOutcome
 
 /** A handler has one message, `a`. The outcomes of publishes come from the test. */
 async function scene() {
-  const all = await consuming({ concurrency: 2 }, (node) => {
-    node.welcomeFields = { machineVersion: 4 }
-  })
+  const all = await consuming({ concurrency: 2 })
   const { node, clock, held, consumer, client } = all
   node.socket.deliver(consumer, 1, ['a'])
   await clock.settle()
@@ -99,13 +97,13 @@ describe('a transaction', () => {
     await lose(all)
     await reopen(all)
     expect(node.hellos.at(-1)!.held).toEqual([{ consumer, runs: [[1, 1]] }])
-    node.socket.welcome({ consumers: [consumer], lastSequence: sequence - 1, machineVersion: 4 })
+    node.socket.welcome({ consumers: [consumer], lastSequence: sequence - 1 })
     await clock.settle()
     expect(node.publishes[1]).toMatchObject({ sequence, acks: [{ consumer, delivery: 1 }] })
     await lose(all)
     await reopen(all)
     // The cluster had applied it before the connection was lost.
-    node.socket.welcome({ consumers: [consumer], lastSequence: sequence + 1, machineVersion: 4 })
+    node.socket.welcome({ consumers: [consumer], lastSequence: sequence + 1 })
     await clock.settle()
     expect(paid.value?.ids).toHaveLength(2)
     held.finish(0)
@@ -182,14 +180,4 @@ describe('the function of a transaction', () => {
     const { client } = await connected()
     await expect(client.transaction((tx) => tx.ack(message))).rejects.toMatchObject({ code: 'Validation' })
   })
-})
-
-it('A transaction fails as Unsupported at its deadline while the cluster runs an older machine version', async () => {
-  const { node, clock, client } = await connected()
-  const late = watched(client.transaction((tx) => tx.publish('a', 1), { timeoutMs: 400 }))
-  await clock.settle()
-  for (const { id } of node.queries.splice(0)) node.socket.say(71, { id, value: { machine: { version: 3 } } })
-  await clock.advance(400)
-  expect(late.error).toMatchObject({ code: 'Unsupported', outcome: 'not-applied' })
-  expect(node.publishes).toEqual([])
 })

@@ -11,9 +11,7 @@ import { settlesOf } from '../support/consuming.ts'
 import { connected, lose, reopen } from '../support/scene.ts'
 
 async function scene() {
-  const all = await connected({}, (node) => {
-    node.welcomeFields = { machineVersion: 4 }
-  })
+  const all = await connected()
   const held: RawDelivery[] = []
   const errors: MeshError[] = []
   const user = {

@@ -1,6 +1,6 @@
 /** Requests and replies that are flushed before the end of their event-loop turn. */
 import { describe, expect, it } from 'vitest'
-import { connectWith, type OpenSocket } from '../../../client/index.ts'
+import { connectWith, type OpenClientSocket } from '../../../client/index.ts'
 import { soon } from '../../../client/ws/flush-queue.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { decodeRowFrame } from '../../../wire/frames/rows.ts'
@@ -15,7 +15,7 @@ async function connected() {
   const clock = new ManualClock()
   /** The number of rows in each frame of requests or replies, and each flush. */
   const sent: (number | 'flush')[] = []
-  const openSocket: OpenSocket = (url, handlers) => {
+  const openSocket: OpenClientSocket = (url, handlers) => {
     const socket = node.openSocket(url, handlers)
     const send = (frame: Uint8Array) => {
       if (frame[0] === FrameKind.request || frame[0] === FrameKind.reply)

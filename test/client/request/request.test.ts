@@ -198,7 +198,8 @@ describe('a query', () => {
       { what: 'queues', after: '', consistent: false },
       { what: 'cluster' },
     ])
-    for (const { id, what } of node.queries) node.socket.say(FrameKind.answer, { id, value: [what] })
+    for (const { id, what } of node.queries)
+      node.socket.say(FrameKind.answer, { id, value: what === 'queues' ? { rows: [what] } : [what] })
     expect(await Promise.all(asked)).toEqual([['queue'], ['queues'], ['cluster']])
   })
 
@@ -237,7 +238,7 @@ describe('a queue', () => {
     await clock.settle()
     await Promise.all(done)
     expect(node.controls.map(({ command }) => command)).toEqual([
-      { type: 'declareQueue', queue: 'q', durable: false },
+      { type: 'configureQueue', queue: 'q', settings: { durable: false } },
       { type: 'bind', queue: 'q', pattern: 'a.*' },
       { type: 'unbind', queue: 'q', pattern: 'a.*' },
       { type: 'deleteQueue', queue: 'q' },

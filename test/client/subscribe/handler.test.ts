@@ -5,7 +5,7 @@ import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { consuming, settlesOf } from '../support/consuming.ts'
 import { connected } from '../support/scene.ts'
 
-const { accepted, released, rejected, extended } = SettleOutcome
+const { accepted, released, failed, rejected, extended, kept } = SettleOutcome
 
 describe('a message', () => {
   it('has the fields that were published, and decodes the body when it is first read', async () => {
@@ -80,7 +80,7 @@ describe('a handler', () => {
     expect(bodies).toEqual(['bad', 'good'])
     expect(settlesOf(node)).toEqual([
       [accepted, 2, 1],
-      [released, 1, 1],
+      [failed, 1, 1],
     ])
   })
 
@@ -241,6 +241,6 @@ describe('the visibility timeout', () => {
     const extending = held.messages[0]!.extend(5_000)
     await clock.settle()
     await extending
-    expect(node.settles[0]!.items).toMatchObject([{ outcome: extended, firstDelivery: 1, ms: 5_000 }])
+    expect(node.settles[0]!.items).toMatchObject([{ outcome: kept, firstDelivery: 1, ms: 5_000 }])
   })
 })

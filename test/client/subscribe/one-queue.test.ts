@@ -6,7 +6,7 @@ import { Held } from '../../support/held.ts'
 import { settlesOf } from '../support/consuming.ts'
 import { connected, type Scene, watched } from '../support/scene.ts'
 
-const { accepted, released } = SettleOutcome
+const { accepted, postponed } = SettleOutcome
 
 /** Subscriptions of one client on the queue `shop`, and the messages that each got. */
 async function sharing(patterns: readonly (readonly [string, SubscribeOptions?])[], logger?: Logger) {
@@ -139,7 +139,7 @@ describe('a subscription that is closed while another one of its queue goes on',
     await scene.clock.advance(100)
     expect(closing.isSettled).toBe(true)
     expect(created!.held.messages[0]!.signal.reason).toMatchObject({ code: 'Closed' })
-    expect(settlesOf(scene.node)).toEqual([[released, 1, 1]])
+    expect(settlesOf(scene.node)).toEqual([[postponed, 1, 1]])
     expect(scene.node.controls.at(-1)!.command).toMatchObject({ type: 'cancel', consumer: created!.consumer })
   })
 })
@@ -155,17 +155,17 @@ describe('a message that matches no subscription of the client', () => {
     expect(held.bodies).toEqual([])
     const items = scene.node.settles.flatMap((settle) => settle.items)
     expect(items.map(({ outcome, ms }) => [outcome, ms]).sort((a, b) => a[1]! - b[1]!)).toEqual([
-      [released, 0],
-      [released, 75],
-      [released, 300],
+      [postponed, 0],
+      [postponed, 75],
+      [postponed, 300],
       // Another client may be there to take it.
-      [released, 1_500],
+      [postponed, 1_500],
     ])
     reportStats(scene, { bindings: ['shop.created', 'shop.c*', 'shop.cancelled', '*.cancelled'] })
     await scene.clock.settle()
     deliver(scene, consumer, 30, 'shop.cancelled', { attempt: 20 })
     await scene.clock.settle()
-    expect(scene.node.settles.at(-1)!.items).toMatchObject([{ outcome: released, ms: 7_500 }])
+    expect(scene.node.settles.at(-1)!.items).toMatchObject([{ outcome: postponed, ms: 7_500 }])
     expect(warnings).toHaveLength(1)
     expect(warnings[0]).toContain(`client.queue('shop').unbind('shop.cancelled')`)
     expect(warnings[0]).toContain(`client.queue('shop').unbind('*.cancelled')`)
@@ -269,12 +269,12 @@ describe('a subscription that makes no progress', () => {
     await scene.clock.advance(3_000)
     reportStats(scene, { ready: 7 })
     await scene.clock.settle()
-    expect(settlesOf(scene.node)).toContainEqual([released, 1, 1])
+    expect(settlesOf(scene.node)).toContainEqual([postponed, 1, 1])
     deliver(scene, cancelled!.consumer, 2, 'shop.created')
     deliver(scene, cancelled!.consumer, 3, 'shop.cancelled')
     await scene.clock.settle()
     expect(cancelled!.held.bodies).toEqual(['shop.cancelled 3'])
-    expect(settlesOf(scene.node)).toContainEqual([released, 2, 1])
+    expect(settlesOf(scene.node)).toContainEqual([postponed, 2, 1])
   })
 
   it('keeps its messages if the queue has nothing else', async () => {
@@ -283,6 +283,6 @@ describe('a subscription that makes no progress', () => {
     await scene.clock.advance(3_000)
     reportStats(scene, { ready: 0 })
     await scene.clock.settle()
-    expect(settlesOf(scene.node).filter(([outcome]) => outcome === released)).toEqual([])
+    expect(settlesOf(scene.node).filter(([outcome]) => outcome === postponed)).toEqual([])
   })
 })

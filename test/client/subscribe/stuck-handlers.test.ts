@@ -6,8 +6,8 @@ import { GatewayAndMachine } from '../../gateway/gateway-and-machine.ts'
 const TIMEOUT_MS = 600
 const hang = () => new Promise<void>(() => {})
 
-async function scene(settings: QueueOptions = {}, machineVersion = 5) {
-  const node = new GatewayAndMachine({ machineVersion })
+async function scene(settings: QueueOptions = {}) {
+  const node = new GatewayAndMachine()
   const warnings: string[] = []
   const quiet = () => {}
   const logger = { debug: quiet, info: quiet, error: quiet, warn: (text: string) => void warnings.push(text) }
@@ -104,12 +104,8 @@ describe('a handler that hangs', () => {
     expect(await dead()).toEqual([])
   })
 
-  it.each([
-    [5, {}],
-    [5, { singleActive: true }],
-    [4, {}],
-  ])('gives up its key in machine version %i, with %o', async (version, settings) => {
-    const { node, jobs, send, healthy } = await scene(settings, version)
+  it.each([{}, { singleActive: true }])('gives up its key, with %o', async (settings) => {
+    const { node, jobs, send, healthy } = await scene(settings)
     await send([1, 2], 'account')
     await node.until(jobs.consume(hang, { concurrency: 1, autoExtend: { maxMs: TIMEOUT_MS } }))
     await node.pass(3_000)
@@ -157,9 +153,9 @@ it('a hung subscription keeps no message that came through another one of its cl
   expect(done.filter((each) => each.startsWith('x'))).toHaveLength(1)
 })
 
-describe.each([4, 5])('a loop that leaves its messages to time out, in machine version %i,', (version) => {
+describe('a loop that leaves its messages to time out', () => {
   it.each([{ maxMs: TIMEOUT_MS }, false] as const)('keeps getting messages with autoExtend %o', async (autoExtend) => {
-    const { node, jobs, send, dead } = await scene({ maxAttempts: 1 }, version)
+    const { node, jobs, send, dead } = await scene({ maxAttempts: 1 })
     const bodies = ['a', 'b', 'c', 'd', 'e']
     await send(bodies)
     const got: Message[] = []

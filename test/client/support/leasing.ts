@@ -75,7 +75,7 @@ export class Leasing {
         for (let number = firstDelivery; number < firstDelivery + count; number++) {
           const lease = this.#open.get(number)
           if (lease === undefined) stale.push([this.#consumer, number, 1])
-          else if (outcome === SettleOutcome.extended) this.#extend(lease, ms)
+          else if (outcome === SettleOutcome.extended || outcome === SettleOutcome.kept) this.#extend(lease, ms)
           else if (outcome === SettleOutcome.accepted) this.#open.delete(number)
           // The message was released, and is redelivered at once.
           else lease.deadlineMs = 0

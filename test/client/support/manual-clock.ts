@@ -1,12 +1,12 @@
 /** Time, deferred callbacks and randomness under the control of a test. */
-import type { Clock } from '../../../client/index.ts'
+import type { ClientClock } from '../../../client/index.ts'
 
 interface Timer {
   readonly atMs: number
   readonly callback: () => void
 }
 
-export class ManualClock implements Clock {
+export class ManualClock implements ClientClock {
   #nowMs = 1_000
   #timers: Timer[] = []
   #deferred: (() => void)[] = []

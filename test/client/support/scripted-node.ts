@@ -3,7 +3,7 @@
  * directs. To frames that do not matter to the test it responds like a healthy node.
  */
 
-import type { OpenSocket, SocketHandlers } from '../../../client/index.ts'
+import type { ClientSocketHandlers, OpenClientSocket } from '../../../client/index.ts'
 import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import { FrameKind, LOG_HEADER_BYTES, logHeader, PROTOCOL_VERSION, viewOf } from '../../../wire/frame.ts'
@@ -61,7 +61,7 @@ export interface ReceivedControl extends LogStamp {
 /** The node's end of one socket. */
 export class ScriptedSocket {
   readonly url: string
-  readonly #handlers: SocketHandlers
+  readonly #handlers: ClientSocketHandlers
   readonly #node: ScriptedNode
   isOpen = false
   /** True once the client's `onClose` was called. */
@@ -71,7 +71,7 @@ export class ScriptedSocket {
   /** How the client ended the socket, if it did. */
   ended: 'closed' | 'terminated' | undefined
 
-  constructor(url: string, handlers: SocketHandlers, node: ScriptedNode) {
+  constructor(url: string, handlers: ClientSocketHandlers, node: ScriptedNode) {
     this.url = url
     this.#handlers = handlers
     this.#node = node
@@ -188,7 +188,7 @@ export class ScriptedNode {
   readonly publishFrames: Uint8Array[] = []
   #lastId = 100
 
-  readonly openSocket: OpenSocket = (url, handlers) => {
+  readonly openSocket: OpenClientSocket = (url, handlers) => {
     const socket = new ScriptedSocket(url, handlers, this)
     this.sockets.push(socket)
     if (this.auto.open) queueMicrotask(() => socket.open())

@@ -138,8 +138,15 @@ it('names the queue as the destination in all metrics, and the conversation in t
   await jobs.send(1, { correlationId: 'basket 3' })
   await mesh.settled()
   const { metrics } = (await reader.collect()).resourceMetrics.scopeMetrics[0]!
-  const attributes = { 'messaging.destination.name': 'jobs', 'messaging.consumer.group.name': 'jobs' }
+  const attributes = { 'messaging.destination.name': 'jobs' }
   expect(metrics).toMatchObject(new Array(4).fill({ dataPoints: [{ attributes }] }))
+  const ofGroup = metrics.filter(
+    ({ dataPoints }) => dataPoints[0]!.attributes['messaging.consumer.group.name'] === 'jobs',
+  )
+  expect(ofGroup.map(({ descriptor }) => descriptor.name).sort()).toEqual([
+    'messaging.client.consumed.messages',
+    'messaging.process.duration',
+  ])
   const sent = exporter.getFinishedSpans().find(({ name }) => name === 'send jobs')
   expect(sent?.attributes).toMatchObject({ 'messaging.message.conversation_id': 'basket 3' })
 })

@@ -130,7 +130,8 @@ export const fakeStatus: BucketStatus = {
   members: [member],
 }
 
-export const fakeCheck: BucketCheck = {
+// Release 0.8.0 has made these two fields required.
+export const fakeCheck: Omit<BucketCheck, 'lost' | 'borrowed'> = {
   objects: 1,
   faulty: 1,
   faults: [fault],

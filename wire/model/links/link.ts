@@ -11,8 +11,8 @@ export const LINK_HEARTBEAT_MS = 10_000
 const STALLED_MS = 3 * LINK_HEARTBEAT_MS
 
 /**
- * The reasons why a link can stop. Take care when adding one: release 0.4.0 ignores a link's record if it does not know
- * the reason.
+ * The reasons why a link can stop. Take care when adding one: the previous release ignores a link's record if it does
+ * not know the reason.
  */
 const PROBLEM_KINDS = ['source', 'gap', 'refused', 'setup'] as const
 
@@ -69,7 +69,7 @@ export interface LinkRecord extends Pick<LinkStats, 'stream' | 'into' | 'lag' | 
   readonly version: 1
   /** The identity of the source stream. It has the same format as in the saved position of a stream reader. */
   readonly source: string
-  /** Identifies the destination stream, even after a restore from a backup. Link runners of release 0.4.0 omit it. */
+  /** Identifies the destination stream, even after a restore from a backup. Absent in records of release 0.4.0. */
   readonly destination?: string | undefined
   /** If set, the runner must search the destination for duplicates from these offsets on, before it copies more. */
   readonly unchecked?: readonly number[] | undefined

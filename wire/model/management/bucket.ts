@@ -124,10 +124,10 @@ export interface BucketCheck {
   readonly orphanBytes: number
   /** How many orphans the check has deleted. */
   readonly deletedOrphans: number
-  /** The number of objects that are still missing or damaged after their loss was accepted. Since release 0.5.0. */
-  readonly lost?: number
-  /** The number of objects that are still in the folder of another cluster. Absent before release 0.5.0. */
-  readonly borrowed?: number
+  /** The number of objects that are still missing or damaged after their loss was accepted. */
+  readonly lost: number
+  /** The number of objects that are still in the folder of another cluster. */
+  readonly borrowed: number
 }
 
 /** The objects of the cluster that a bucket lacks. */

@@ -18,7 +18,7 @@ export interface ClusterStatus {
    * node supports. `waitsFor` lists the reasons why the cluster has not been upgraded to it yet.
    */
   readonly machine: { readonly version: number; readonly known: number; readonly waitsFor: string[] }
-  /** The permissions of this client's user. Undefined if the node is of a release before 0.3.0. */
+  /** The permissions of this client's user. Absent for a node's token, and in a cluster without logins. */
   readonly permissions?: Permissions
   /** The user as which this client acts, and the trusted identity that it has proved, if any. Absent for a node's token. */
   readonly login?: { readonly user: string; readonly identity?: string }

@@ -20,7 +20,7 @@ export interface NodeResources {
   readonly sessions?: number
   /** Alerts about the member, for people to read. */
   readonly alarms?: readonly string[]
-  /** The member's process and its limits. Nodes of 0.6.0 and earlier omit it. */
+  /** The member's process and its limits. Absent if the member has not answered. */
   readonly process?: {
     /** The process id. */
     readonly pid: number
@@ -52,7 +52,7 @@ export interface SocketDetails {
   readonly sockets?: number
   /** The time since the client connected to this node, milliseconds. */
   readonly ageMs?: number
-  /** Only for an AMQP connection that has finished its handshake. Nodes of 0.6.0 and earlier omit it. */
+  /** Only for an AMQP connection that has finished its handshake. */
   readonly amqp?: {
     /** The name of the connection's virtual host. */
     readonly virtualHost: string

@@ -102,18 +102,18 @@ export interface Problems {
   readonly stalledQueues: ProblemList<StalledQueue>
   /** Queues with many failed deliveries, sorted by the number of failures. */
   readonly failingQueues: ProblemList<FailingQueue>
-  /** Queues whose dead letters wait, sorted by the number of dead letters. Absent in the answers of release 0.4.0. */
-  readonly deadLetters?: ProblemList<QueueWithDeadLetters>
-  /** BullMQ's queues with a backlog and no progress, by the size of the backlog. Absent in the answers of older nodes. */
-  readonly stalledBullmqQueues?: ProblemList<BullmqQueue>
-  /** BullMQ's queues with jobs that have failed in the last hour, by their number. Absent in the answers of older nodes. */
-  readonly failingBullmqQueues?: ProblemList<BullmqQueue>
+  /** Queues whose dead letters wait, sorted by the number of dead letters. */
+  readonly deadLetters: ProblemList<QueueWithDeadLetters>
+  /** BullMQ's queues with a backlog and no progress, by the size of the backlog. */
+  readonly stalledBullmqQueues: ProblemList<BullmqQueue>
+  /** BullMQ's queues with jobs that have failed in the last hour, by their number. */
+  readonly failingBullmqQueues: ProblemList<BullmqQueue>
   /** Limits that are nearly reached, sorted by the share that is used. */
   readonly limits: ProblemList<NearLimit>
   /** Schedules that cannot run, in the order of their creation. */
   readonly schedules: ProblemList<FailingSchedule>
-  /** Redis scripts that keep failing at a limit, by the number of failures. Absent in the answers of older nodes. */
-  readonly scripts?: ProblemList<FailingScript>
+  /** Redis scripts that keep failing at a limit, by the number of failures. */
+  readonly scripts: ProblemList<FailingScript>
   /** During a memory alarm: the users, by their share of the memory. Absent otherwise. */
   readonly memory?: ProblemList<MemoryShare>
   /** For how long the node has watched the progress of queues and groups, milliseconds. No `stalledMs` exceeds it. */

@@ -6,6 +6,7 @@
 import type { ForwardedDelivery, Packed, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { featureVersions } from '../../../../wire/features.ts'
+import { limits } from '../../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
@@ -117,7 +118,7 @@ export class Publisher {
       body: content.body,
       properties: delayMs === undefined ? visible : withElapsedDelay(visible, delayMs),
     }
-    const attributes = attributesOf(method, properties, delayMs, this.#raw)
+    const attributes = attributesOf(method, properties, delayMs)
     return { method, content, forwarded, keys, headers, bytes: messageOf(host, forwarded), attributes }
   }
 
@@ -344,21 +345,20 @@ function attributesOf(
   { mandatory }: Methods['basic.publish'],
   properties: Properties,
   delayMs: number | undefined,
-  raw: RawClient,
 ): MessageAttributes | undefined {
   const { expiration, priority } = properties
   if (expiration === undefined && priority === undefined && delayMs === undefined && !mandatory) return undefined
   return {
-    ttlMs: expiration === undefined ? undefined : ttlOf(expiration, raw.ttlMsMax),
+    ttlMs: expiration === undefined ? undefined : ttlOf(expiration),
     priority,
     delayMs,
     requireQueue: mandatory ? 1 : undefined,
   }
 }
 
-function ttlOf(expiration: string, ttlMsMax: number): number {
+function ttlOf(expiration: string): number {
   const ttlMs = /^\d+$/.test(expiration) ? Number(expiration) : Number.NaN
-  if (ttlMs <= ttlMsMax) return ttlMs
-  const wanted = `a number of milliseconds up to ${ttlMsMax}`
+  if (ttlMs <= limits.ttlMsMax) return ttlMs
+  const wanted = `a number of milliseconds up to ${limits.ttlMsMax}`
   throw new AmqpError(406, `invalid expiration '${expiration}': it must be ${wanted}`)
 }

@@ -16,11 +16,7 @@ export function taskHandleOf(call: Call, queue: string, redrive: number): string
 }
 
 export function taskOf(handle: string): { readonly queue: string; readonly redrive: number } {
-  const text = Buffer.from(handle, 'base64').toString()
-  // Release 0.3.0 made handles of the form `task ID QUEUE`, which stay valid.
-  const [, id, name] = /^task (\d+) (.+)$/.exec(text) ?? []
-  if (name !== undefined) return { queue: name, redrive: Number(id) }
-  const { taskId, sourceArn } = fieldsOf(text)
+  const { taskId, sourceArn } = fieldsOf(Buffer.from(handle, 'base64').toString())
   const queue = typeof sourceArn === 'string' ? nameInArn(sourceArn) : undefined
   if (queue === undefined || typeof taskId !== 'string')
     throw invalidParameter(`${quoted(handle)} is not the handle of a move task.`)
