@@ -98,21 +98,21 @@ export class Dialer {
     const handshake = new Dialing(this.#options, this.#peer)
     const cancelTimer = clock.setTimer(handshakeTimeoutMs, () => socket.terminate())
     socket.onClose(cancelTimer)
+    const abandon = () => {
+      // The peer may have sent further frames already, which would be parsed as handshake replies.
+      socket.receive = () => {}
+      socket.terminate()
+    }
     socket.fail = (error) => {
       logger.warn('peer handshake failed', { peer: this.#peer, error: String(error) })
-      socket.terminate()
+      abandon()
     }
     socket.receive = (challenge) => {
       socket.send(handshake.answer(challenge))
       socket.receive = (reply) => {
         const peer = handshake.complete(reply)
         cancelTimer()
-        if (this.#stopped) {
-          // The dialer has stopped. Ignore further frames, which this handler would otherwise parse as handshake
-          // replies.
-          socket.receive = () => {}
-          return socket.terminate()
-        }
+        if (this.#stopped) return abandon()
         onConnected()
         this.#connectedAtMs = clock.now()
         this.#failingSinceMs = undefined

@@ -196,6 +196,7 @@ function checkCluster(own: PeerIdentity, peer: PeerIdentity): void {
 /**
  * Throws if the peer is older than the previous release or held back to such a version, since a leader would raise the
  * version over its head. The version in force says nothing about that: a node with an empty directory has the first one.
+ * The remedy comes first, since the peer logs only the 123 bytes that fit into a close frame.
  *
  * Also throws if either node's release does not support the machine version that is active on the other. Such a node
  * could not apply the log, so it is rejected before replication starts.
@@ -204,14 +205,14 @@ function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
   const { known, allowed } = peer.machine
   if (known < MACHINE_VERSION_MIN) {
     throw new Error(
-      `node '${peer.node}' is older than ${PREVIOUS_RELEASE}, and cannot run beside node '${own.node}' of ${RELEASE}: ` +
-        `stop all nodes, make a cold copy, and start all with ${RELEASE} (docs/operations/upgrade.md#upgrade-with-a-stop)`,
+      `to upgrade from a release before ${PREVIOUS_RELEASE}, stop all nodes, make a cold copy, and start all with ${RELEASE}: ` +
+        `node '${peer.node}' cannot run beside node '${own.node}' (docs/operations/upgrade.md#upgrade-with-a-stop)`,
     )
   }
   if (allowed < MACHINE_VERSION_MIN) {
     throw new Error(
-      `node '${peer.node}' is held back at machine version ${allowed}, and node '${own.node}' of ${RELEASE} needs ` +
-        `${MACHINE_VERSION_MIN}: remove the option machineVersionMax, and finalize the upgrade to ${PREVIOUS_RELEASE}`,
+      `remove the option machineVersionMax, and finalize the upgrade to ${PREVIOUS_RELEASE}: node '${peer.node}' is held ` +
+        `back at machine version ${allowed}, and node '${own.node}' of ${RELEASE} needs ${MACHINE_VERSION_MIN}`,
     )
   }
   for (const [{ machine }, other] of [

@@ -50,7 +50,10 @@ describe('a dialer', () => {
     expect(connections[5]! - connections[0]!).toBeGreaterThanOrEqual((20 + 40 + 80 + 160 + 320) / 2)
   })
 
-  it('ignores frames of a link whose handshake ends after the stop', () => {
+  it.each([
+    ['ends after the stop', true, []],
+    ['has failed', false, ['peer handshake failed']],
+  ])('ignores frames of a link whose handshake %s', (_, stops, expected) => {
     const warnings: string[] = []
     const logger = { debug() {}, info() {}, warn: (message: string) => void warnings.push(message), error() {} }
     let terminated = 0
@@ -76,15 +79,15 @@ describe('a dialer', () => {
     const acceptance = new Acceptance(optionsOf('n2'))
     socket.receive(acceptance.challenge())
     const { reply } = acceptance.accept(socket.sent[0]!)
-    dialer.stop()
+    if (stops) dialer.stop()
     // The other end considers the connection open and sends at once.
-    for (const frame of [reply, Uint8Array.of(1, 2, 3)]) {
+    for (const frame of [stops ? reply : reply.subarray(1), Uint8Array.of(1, 2, 3)]) {
       try {
         socket.receive(frame)
       } catch (error) {
         socket.fail(error)
       }
     }
-    expect([terminated, warnings]).toEqual([1, []])
+    expect([terminated, warnings]).toEqual([1, expected])
   })
 })

@@ -65,10 +65,18 @@ describe('the handshake of peers', () => {
   })
 
   it.each([
-    ['an older release', withMachine(MIN - 1, MIN - 1, MIN - 1), /'n1' is older than .* stop all nodes/],
-    ['the first release', { ...n1, self: { ...n1.self, machine: undefined as never } }, /'n1' is older than/],
-    ['a node that is held back further', withMachine(MIN, MIN - 1, 3), /'n1' is held back .* machineVersionMax/],
-  ])('refuses %s beside this one, and names the remedy', (_, old, remedy) => {
+    [
+      'an older release',
+      withMachine(MIN - 1, MIN - 1, MIN - 1),
+      /^to upgrade .* stop all nodes.*: node 'n1' cannot run/,
+    ],
+    ['the first release', { ...n1, self: { ...n1.self, machine: undefined as never } }, /: node 'n1' cannot run/],
+    [
+      'a node that is held back further',
+      withMachine(MIN, MIN - 1, 3),
+      /^remove the option machineVersionMax.* 'n1' is held back/,
+    ],
+  ])('refuses %s beside this one, and names the remedy first', (_, old, remedy) => {
     const acceptance = new Acceptance(n2)
     expect(() => acceptance.accept(new Dialing(old, 'n2').answer(acceptance.challenge()))).toThrow(remedy)
   })
