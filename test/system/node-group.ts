@@ -7,13 +7,13 @@ import { Network } from './network.ts'
 import { SimulatedNode, type World } from './node.ts'
 import { Oracle } from './oracle.ts'
 import type { Program } from './program.ts'
-import { presentProgram } from './programs.ts'
+import { installationsOf, presentProgram } from './programs.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 
 export interface NodeGroupSetup
   extends Partial<Pick<Swarm, 'nodes' | 'checkpointBytes' | 'trailingLogBytesMax' | 'electionTimeoutMs'>> {
-  /** The nodes stay at this machine version, until they are restarted with the release `present`. */
-  readonly heldBackAt?: number | undefined
+  /** The nodes stay at the previous machine version, until they are restarted with the release `present`. */
+  readonly isHeldBack?: boolean
   readonly program?: Program
 }
 
@@ -29,9 +29,8 @@ export class NodeGroup {
 
   /** The nodes are not started yet. */
   constructor(scheduler: Scheduler, random: Random, trace: Trace, setup: NodeGroupSetup) {
-    const { nodes = 3, checkpointBytes = 4_096, trailingLogBytesMax = 0, heldBackAt, program = presentProgram } = setup
+    const { nodes = 3, checkpointBytes = 4_096, trailingLogBytesMax = 0, isHeldBack, program = presentProgram } = setup
     const { electionTimeoutMs } = setup
-    const installation = { program }
     const timeouts = { nodeGraceMs: 10_000, sessionLeaseMs: 600_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
     const sizes = { checkpointBytes, trailingLogBytesMax, cacheBytesMax: 0 }
     this.scheduler = scheduler
@@ -39,11 +38,7 @@ export class NodeGroup {
     this.network = new Network(scheduler, random.fork(), trace)
     this.#world = {
       ids: this.#ids,
-      installations: {
-        present: installation,
-        heldBack: { ...installation, machineVersionMax: heldBackAt },
-        released: installation,
-      },
+      installations: installationsOf(program, program),
       swarm: {
         ...drawSwarm(new Random(1)),
         ...timeouts,
@@ -62,7 +57,7 @@ export class NodeGroup {
       onOutdated: () => {},
       onFailure: (error) => void this.failures.push(error),
     }
-    for (let i = 0; i < nodes; i++) this.addNode().release = heldBackAt === undefined ? 'present' : 'heldBack'
+    for (let i = 0; i < nodes; i++) this.addNode().release = isHeldBack ? 'heldBack' : 'present'
   }
 
   get leader(): SimulatedNode {

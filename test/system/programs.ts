@@ -12,7 +12,7 @@ import { DamagedLogError, IdentityError, StorageFailedError } from '../../node/s
 import { openStorage } from '../../node/storage/open-storage.ts'
 import { DamagedValueError } from '../../node/storage/store/store.ts'
 import type { Message } from '../../raft/index.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { NEWEST_RELEASE } from '../releases/releases.ts'
 import { observed } from './observed.ts'
 import type { Installation, Program, ProgramParts } from './program.ts'
@@ -77,7 +77,7 @@ export type Installations = Readonly<Record<Release, Installation>>
 export function installationsOf(present: Program, released: Program): Installations {
   return {
     present: { program: present },
-    heldBack: { program: present, machineVersionMax: NEWEST_RELEASE.machineVersion },
+    heldBack: { program: present, machineVersionMax: MACHINE_VERSION_MIN },
     released: { program: released },
   }
 }

@@ -4,8 +4,7 @@
  * release everywhere, and the cluster raises its machine version. Meanwhile a new node may join, and an old release may
  * be installed by mistake. Nodes restart one at a time, regardless of other faults.
  */
-import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import { NEWEST_RELEASE } from '../../releases/releases.ts'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Release, Upgrade } from '../swarm.ts'
 import type { FaultTarget } from './fault-target.ts'
@@ -33,7 +32,7 @@ export class Rollout {
   get isDone(): boolean {
     const { nodes, swarm } = this.#target
     if (swarm.upgrade === undefined) return true
-    const version = this.#isDecided ? MACHINE_VERSION : NEWEST_RELEASE.machineVersion
+    const version = this.#isDecided ? MACHINE_VERSION : MACHINE_VERSION_MIN
     return nodes.every((node) => !node.isOutdated && node.machineVersion === version)
   }
 

@@ -3,7 +3,6 @@
  * links, and a few procedures of the manual, some with a mistake. Publishers and faults continue meanwhile, and an
  * audit follows each procedure.
  */
-import { NEWEST_RELEASE } from '../../releases/releases.ts'
 import { failureOf, type RunOptions, type RunResult } from '../../simulation/result.ts'
 import { drawDistance, SERVES_AT_A_DISTANCE, writeAndRead } from '../distance.ts'
 import { simulatePlatform } from '../protocols/platform.ts'
@@ -72,16 +71,16 @@ const PROCEDURES = 4
 async function operate(world: World): Promise<void> {
   const { random, settings, stores } = world
   const { nodes, deleteAfterMs, faultEveryMs, hasLinks } = settings
-  const heldBackAt = random.chance(0.15) ? NEWEST_RELEASE.machineVersion : undefined
+  const isHeldBack = random.chance(0.15)
   const plan = Array.from({ length: PROCEDURES }, () => random.fork())
   world.trace.note('settings', JSON.stringify(settings))
-  world.production = world.addSite('production', { nodes, heldBackAt })
+  world.production = world.addSite('production', { nodes, isHeldBack })
   await world.production.start()
   await world.retry(SUCCEEDS, () => world.production.client.admin.setBucket(stores.url, { deleteAfterMs }))
   await world.declare(world.production, ORDERS)
   await publish(world, world.production, 25)
   await untilOffloaded(world, world.production)
-  if (heldBackAt !== undefined) await upgrade(world)
+  if (isHeldBack) await upgrade(world)
   if (world.trustRandom.chance(0.5)) await addOperator(world, world.production)
   if (hasLinks) await setUpLinks(world)
   if (faultEveryMs !== undefined) world.spawn(injectFaults(world, faultEveryMs))
