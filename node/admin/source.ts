@@ -90,10 +90,10 @@ export interface NodeStatus {
   readonly alarms: readonly string[]
   /** The resident memory of the node's process. Absent if it is not measured. */
   readonly memoryBytes?: number
-  /** The Redis scripts that keep failing at a limit. Absent in the status of older nodes. */
-  readonly failingScripts?: readonly FailingScript[]
-  /** The node's heap, and the cluster's memory alarm. Absent in the status of a release before 0.5.0. */
-  readonly memory?: MemoryStatus
+  /** The Redis scripts that keep failing at a limit. */
+  readonly failingScripts: readonly FailingScript[]
+  /** The node's heap, and the cluster's memory alarm. */
+  readonly memory: MemoryStatus
   /** The replicated clock that the leader stamps on log entries, milliseconds. It stands still without a leader. */
   readonly machineTimeMs: number
   /** When the last successful backup ended, in milliseconds since 1970. Absent if none is recorded. */
@@ -107,8 +107,8 @@ export interface NodeStatus {
   readonly members: readonly MemberStatus[]
   /** The number of sessions attached to this node. */
   readonly sessions: number
-  /** The enabled protocol adapters, by the name of their option. Absent on nodes before release 0.3.0. */
-  readonly adapters?: Readonly<Record<string, AdapterStatus>>
+  /** The enabled protocol adapters, by the name of their option. */
+  readonly adapters: Readonly<Record<string, AdapterStatus>>
   /** The names of the node's issuers, and `certificate` if it accepts client certificates. Absent if it has none. */
   readonly issuers?: readonly string[]
   /** The number of queues in the cluster. */

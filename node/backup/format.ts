@@ -13,7 +13,7 @@ import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 /**
  * The newest version of the backup format. Format 1 has no stream segments. Format 2 contains the pages of all
  * segments. Format 3 refers to the bucket for all offloaded segments. Format 4 contains some offloaded segments, and
- * refers to the bucket for the rest. A backup uses the lowest format that it can, so that older releases can read it.
+ * refers to the bucket for the rest. A backup uses the lowest format that it can.
  */
 export const BACKUP_FORMAT = 4
 export const HEAD_BYTES = 12

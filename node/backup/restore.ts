@@ -169,11 +169,6 @@ async function readBeginning(stream: BackupStream, { cluster, id, group, heap }:
   }
   const { machine } = state
   const index = machine.appliedIndex
-  // Release 0.2.0 drops some non-durable queues during a restore, and so builds a different state from the same file.
-  // If the backup has such queues, derive a different cluster id than 0.2.0 does. A member that 0.2.0 has restored then
-  // cannot be mistaken for a member of this cluster.
-  if (machine.queues.names().some((name) => !machine.queues.statsWithoutBindings(name)!.durable))
-    hash.update('auto-delete queues')
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
   const origin = hash.update(JSON.stringify(members)).digest()
   const derive = (what: string) =>

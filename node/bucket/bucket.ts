@@ -220,14 +220,14 @@ export class NodeBucket {
     claims,
     acceptMissing = false,
   }: Extract<BucketTask, { kind: 'testAccess' }>): Promise<unknown> {
-    const { current, hasClaims } = this.#options.machine.bucket
-    const problem = bucketProblem(url, undefined, hasClaims)
+    const { current } = this.#options.machine.bucket
+    const problem = bucketProblem(url)
     if (problem !== undefined) throw new MeshError('Validation', problem)
     // Test the bucket on all members. If the cluster already has objects, a minority may be down, since a bucket outage
     // may have stopped those members. Skipping them is safe: a member with a wrong endpoint will not find the cluster's
     // ownership marker, and so harms no object.
-    await this.members.test(url, hasClaims && Boolean(current?.totals.objects))
-    return claims && hasClaims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
+    await this.members.test(url, Boolean(current?.totals.objects))
+    return claims ? await claimBucket(this.#options, parseBucketUrl(url)!, acceptMissing) : undefined
   }
 
   #onStoreChanged(): void {

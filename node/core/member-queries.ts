@@ -2,10 +2,9 @@
 
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import type { MemberAnswers, MemberQuery, NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
-import { isNearAlarm, type MemoryStatus } from '../../wire/model/management/memory.ts'
+import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import { describeIdentity } from '../auth/identity.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { FetchClient } from '../checkpointing/fetch-client.ts'
@@ -51,7 +50,7 @@ export class MemberQueries implements Members {
   }
 
   resources(): Promise<NodeResources[]> {
-    const problem = this.#isSupported ? 'the member does not answer' : 'the cluster is not upgraded yet'
+    const problem = 'the member does not answer'
     return Promise.all(
       this.#members.map(async (node) => (await this.#ask(node, { kind: 'resources' })) ?? { node, problem }),
     )
@@ -79,12 +78,7 @@ export class MemberQueries implements Members {
     if (attachment === undefined) throw new MeshError('NotFound', `no connection has the session ${session}`)
     const { node, epoch } = attachment
     if (await this.#ask(node, { kind: 'close', session, epoch })) return
-    if (this.#isSupported)
-      throw new MeshError('Timeout', `the connection is at the node ${node}, which does not answer`)
-    throw new MeshError(
-      'Unsupported',
-      `closing a connection of another node needs machine version ${featureVersions.memberQueries}`,
-    )
+    throw new MeshError('Timeout', `the connection is at the node ${node}, which does not answer`)
   }
 
   serveRedisClients(list: (user: string | null) => Promise<RedisClients>): void {
@@ -100,9 +94,7 @@ export class MemberQueries implements Members {
     if (waiting !== undefined) return waiting
     const listing = this.#lastListing.then(async () => {
       this.#waitingListings.delete(user)
-      const { own, replica } = this.#options
-      const nodes = replica.machine.redis.hasResidentKeys ? this.#members : [own]
-      const lists = await Promise.all(nodes.map((node) => this.#ask(node, { kind: 'redisClients', user })))
+      const lists = await Promise.all(this.#members.map((node) => this.#ask(node, { kind: 'redisClients', user })))
       return lists.map((list = '') => list)
     })
     this.#waitingListings.set(user, listing)
@@ -110,10 +102,7 @@ export class MemberQueries implements Members {
     return listing
   }
 
-  /**
-   * Resolves with null if the member does not know the digest, and with undefined if it does not answer. Call this only
-   * after a Redis script has run. Before that, some members may not support this query.
-   */
+  /** Resolves with null if the member does not know the digest, and with undefined if it does not answer. */
   scriptDigest(node: string, clusterId: string, index: number): Promise<number | null | undefined> {
     return this.#ask(node, { kind: 'scriptDigest', clusterId, index })
   }
@@ -122,13 +111,12 @@ export class MemberQueries implements Members {
     const { clock, gateway, replica, status } = this.#options
     switch (query.kind) {
       case 'resources': {
-        const { node, version, diskFreeBytes, diskFull, memoryBytes, memory, sessions, alarms } = status()
+        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms } = status()
         const process = this.#options.describeProcess?.()
         const measured = {
           ...(process && { process }),
           ...(diskFreeBytes !== undefined && { diskFreeBytes }),
           ...(memoryBytes !== undefined && { memoryBytes }),
-          ...(isNearAlarm(memory) && { nearMemoryAlarm: true }),
         }
         return { node, version, ...measured, diskFull, sessions, alarms }
       }
@@ -158,11 +146,6 @@ export class MemberQueries implements Members {
     return [own, ...otherMembers(replica.membership, own)].sort()
   }
 
-  /** Whether all members support member queries. A node of an older release would close the peer connection. */
-  get #isSupported(): boolean {
-    return this.#options.replica.machine.version >= featureVersions.memberQueries
-  }
-
   #detailsOf(id: number): SocketDetails {
     const session = this.#options.gateway.session(id)
     if (session === undefined) return {}
@@ -183,7 +166,7 @@ export class MemberQueries implements Members {
   async #ask<Query extends MemberQuery>(node: string, query: Query): Promise<MemberAnswers[Query['kind']] | undefined> {
     const { client, isConnected, own } = this.#options
     if (node === own) return (await this.answer(query)) as MemberAnswers[Query['kind']]
-    if (!this.#isSupported || !isConnected(node)) return undefined
+    if (!isConnected(node)) return undefined
     const stop = new AbortController()
     this.#pending.add(stop)
     const answer = await client.request(node, { what: 'member', query }, stop.signal, TRIES_MAX)

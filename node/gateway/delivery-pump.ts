@@ -25,9 +25,6 @@ import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 
-/** The maximum number of bytes that a deliver frame has in addition to its largest message. */
-const REST_BYTES_MAX = 1024 * 1024
-
 export interface PumpOptions {
   readonly group: number
   readonly bodies: BodyReader
@@ -35,7 +32,6 @@ export interface PumpOptions {
   readonly logger: Logger
   /** Nothing is sent while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
-  readonly clientFrameBytesMax: number
 }
 
 /** The unsent deliveries of one consumer. The outbox is deleted when it becomes empty. */
@@ -139,13 +135,12 @@ export class DeliveryPump {
 
   /** Sends one frame. Returns false if the body of the first delivery has to be fetched. */
   #sendSome(outbox: Outbox, effect: Deliver): boolean {
-    const { bindings, clientFrameBytesMax, group, logger } = this.#options
+    const { bindings, group } = this.#options
     const first = outbox.sent
     const deliveries: OutgoingDelivery[] = []
     let bytes = 0
     let row = first
     let isCut = false
-    let isTooLarge = false
     while (row < effect.indexes.length && bytes < limits.frameBytesTarget) {
       const entry = this.#bodies.get(effect.indexes[row]!)
       if (entry === undefined) break
@@ -154,8 +149,6 @@ export class DeliveryPump {
       const delivery = this.#reader.read(entry, effect.positions[row]!, effect.attempts[row]!)
       isCut = delivery === undefined
       if (delivery === undefined) break
-      isTooLarge = delivery.message.length + REST_BYTES_MAX > clientFrameBytesMax
-      if (isTooLarge) break
       const location = effect.locations?.[row]
       if (location !== undefined) {
         delivery.partition = location.partition
@@ -182,11 +175,6 @@ export class DeliveryPump {
       )
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)
-    } else if (isTooLarge) {
-      // The message exceeds this client's frame limit, and would close its connection on every attempt. So the delivery
-      // is skipped, and the message is redelivered or dead-lettered when its visibility timeout expires.
-      logger.warn('a client of an older release cannot receive a large message', { consumer: effect.consumer })
-      row++
     } else if (isCut) {
       // Skip this delivery. Compaction has removed the message from its log entry, so it was settled or expired.
       row++

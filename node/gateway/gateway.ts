@@ -11,7 +11,7 @@ import type { Clock } from '../../raft/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
-import { encodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { Protocol } from '../../wire/model/protocol-defaults.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
@@ -448,7 +448,7 @@ export class Gateway implements ClientEffects {
 
   #makeSession({ to, lastSequence }: Extract<Effect, { type: 'attached' }>, handshake: Handshake): ClientSession {
     const { access, bodies, clock, config, replica, traffic } = this.#options
-    const { hello, socket, user } = handshake
+    const { socket, user } = handshake
     return new ClientSession(to, user, lastSequence, socket, {
       access,
       clock,
@@ -462,8 +462,6 @@ export class Gateway implements ClientEffects {
       queries: this.#queries,
       traffic,
       logger: config.logger,
-      machineVersion: () => replica.machine.version,
-      clientFrameBytesMax: hello.frameBytesMax ?? FIRST_CLIENT_FRAME_BYTES_MAX,
     })
   }
 

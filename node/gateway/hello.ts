@@ -19,7 +19,6 @@ const hello = z.object({
   name: z.string().max(limits.nameBytesMax).optional(),
   session: z.int().nonnegative().optional(),
   connection: z.int().nonnegative(),
-  frameBytesMax: z.int().positive().optional(),
 })
 
 /** The validated fields of a client's first frame (the hello), without the credentials. */

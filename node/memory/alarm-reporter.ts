@@ -6,7 +6,7 @@ import type { Clock } from '../../raft/index.ts'
 import type { MemoryLevel, MemoryStatus } from '../../wire/model/management/memory.ts'
 import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
-import { type Boot, encodeNodeCommand, rulesOf } from '../machine/index.ts'
+import { type Boot, encodeNodeCommand } from '../machine/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { type HeapWatch, WATERMARKS } from './heap-watch.ts'
 
@@ -45,7 +45,7 @@ export class AlarmReporter {
   check(): void {
     const { boot, heap, replica } = this.#options
     const { machine } = replica
-    if (this.#stopChecking === undefined || !replica.ready || !rulesOf(machine.version).hasMemoryAlarm) return
+    if (this.#stopChecking === undefined || !replica.ready) return
     if (!this.#hasReported) {
       this.#hasReported = true
       heap?.resume(machine.memory.nodes.get(boot.node) ?? 'none')
@@ -79,7 +79,7 @@ export class AlarmReporter {
 
   #report({ node, bootId }: Boot, level: MemoryLevel, heapBytes: number): void {
     const { id, machine, router } = this.#options.replica
-    const isSizeNew = rulesOf(machine.version).hasLongAttempts && machine.memory.heapBytesOf(node) !== heapBytes
+    const isSizeNew = machine.memory.heapBytesOf(node) !== heapBytes
     if (!isSizeNew && (machine.memory.nodes.get(node) ?? 'none') === level) return
     router.offerCommand(
       encodeNodeCommand(id.id, { type: 'memoryMeasured', node, bootId, level, ...(isSizeNew && { heapBytes }) }),

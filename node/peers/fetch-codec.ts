@@ -33,7 +33,7 @@ export const FETCH_PAGES_MAX = 64
 
 /**
  * Requests `count` pages of the stream segment file `name`, from `page` on. Log entries up to `index` have sealed these
- * pages. Since machine version 5.
+ * pages.
  */
 export interface PagesQuery {
   readonly what: 'pages'
@@ -45,7 +45,7 @@ export interface PagesQuery {
 
 /**
  * Asks the peer to test the bucket at `url`, and to read the test object with this id. With an empty `url`, it asks
- * for the peer's report about the cluster's bucket. Since machine version 6.
+ * for the peer's report about the cluster's bucket.
  */
 export interface BucketQuery {
   readonly what: 'bucket'
@@ -63,11 +63,11 @@ export interface BucketAnswer {
 export type FetchQuery =
   | BucketQuery
   | PagesQuery
-  /** Asks about the peer's resources or client connections. Since machine version 6. */
+  /** Asks about the peer's resources or client connections. */
   | { readonly what: 'member'; readonly query: MemberQuery }
-  /** Asks in how many stream segments the peer still has to fetch missing pages. Since machine version 5. */
+  /** Asks in how many stream segments the peer still has to fetch missing pages. */
   | { readonly what: 'incomplete' }
-  /** Asks which of these committed entries, in ascending order, the peer has lost too. Since machine version 5. */
+  /** Asks which of these committed entries, in ascending order, the peer has lost too. */
   | { readonly what: 'lacks'; readonly indexes: readonly LogIndex[] }
   /** Requests chunk `n` of the checkpoint that was made at log index `mark`. */
   | { readonly what: 'chunk'; readonly mark: LogIndex; readonly n: number }

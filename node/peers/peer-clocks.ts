@@ -1,6 +1,6 @@
 /**
  * Measures the clock skew between this host and the other members. Each node sends its time in WebSocket pings, every
- * few seconds while a connection is open. Older releases answer such a ping like any other.
+ * few seconds while a connection is open.
  */
 import type { WebSocket } from 'ws'
 

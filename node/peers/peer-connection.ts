@@ -15,8 +15,7 @@ import type { PeerSocket } from './mesh-options.ts'
 const MESSAGE_BYTES_TARGET = 1024 * 1024
 /**
  * The size limit of a message between nodes. It has room for a full batch of envelopes and one append request with the
- * largest entry. Nodes of release 0.1.0 accept 4 MiB, and are never sent more, since large entries need machine version
- * 4.
+ * largest entry.
  */
 export const PEER_MESSAGE_BYTES_MAX = 4 * MESSAGE_BYTES_TARGET + limits.frameBytesMax
 

@@ -116,7 +116,7 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
       !!r.unseen,
       !!r.checked,
       r.epoch ?? 0,
-      // The details of the handler's error are an optional last field, which older releases ignore.
+      // The details of the handler's error are an optional last field.
       ...(r.thrown === undefined ? [] : [r.thrown]),
     ]),
   )

@@ -17,7 +17,7 @@ import { onlyAcknowledges, onlyDeletes, readPublishFrame } from '../../wire/fram
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import { withoutValues } from '../../wire/frames/settle.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
-import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../machine/index.ts'
+import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame } from '../machine/index.ts'
 import type { FrameInbox } from '../peers/ports.ts'
 import { PendingCopies } from './pending-copies.ts'
 import { ProposalHold } from './proposal-hold.ts'
@@ -76,7 +76,6 @@ export class Proposer implements FrameInbox {
   /** Set once this node leads and has applied the first entry of its term. */
   #timeBase: TimeBase | undefined
   #isTimeHeld = false
-  #machine: Pick<Machine, 'version'> | undefined
   #wallMs = 0
   #cancelRetry: (() => void) | undefined
   readonly #hold: ProposalHold
@@ -101,8 +100,7 @@ export class Proposer implements FrameInbox {
    * Starts proposing frames as entries. Called when the new leader has applied all entries of earlier terms, so that
    * machine time can continue from its last value.
    */
-  begin(machine: Pick<Machine, 'timeMs' | 'wallMs' | 'version'>): void {
-    this.#machine = machine
+  begin(machine: Pick<Machine, 'timeMs' | 'wallMs'>): void {
     this.#timeBase = { timeMs: machine.timeMs, sinceMs: this.#options.clock.now() }
     this.#wallMs = machine.wallMs
     this.#schedule()
@@ -117,7 +115,6 @@ export class Proposer implements FrameInbox {
     this.#copies = new PendingCopies()
     this.#cancelRetry?.()
     this.#cancelRetry = undefined
-    this.#machine = undefined
     this.#timers.stop()
     this.#clockTimers.stop()
   }
@@ -149,7 +146,7 @@ export class Proposer implements FrameInbox {
    * message. Called after every apply, so it must be cheap.
    */
   watchTimers(dueMs: number | undefined, dueClockMs?: number): void {
-    if (this.#machine === undefined) return
+    if (this.#timeBase === undefined) return
     this.#timers.watch(dueMs)
     this.#clockTimers.watch(dueClockMs)
   }
@@ -196,9 +193,7 @@ export class Proposer implements FrameInbox {
     this.#followClock(clockMs)
     const timeMs = this.#timeMs(this.#timeBase!)
     const wallMs = this.#wallMs
-    // Write a separate `clockMs` only if the machine version supports it, since release 0.1.0 cannot parse it.
-    const isClockKnown = rulesOf(this.#machine!.version).hasClock
-    const entry = encodeEntry({ timeMs, wallMs, clockMs: isClockKnown ? clockMs : wallMs }, frames)
+    const entry = encodeEntry({ timeMs, wallMs, clockMs }, frames)
     const proposed = this.#options.driver.propose(entry)
     if (proposed === undefined) return false
     this.#copies.proposed(frames, proposed.index)
@@ -209,7 +204,7 @@ export class Proposer implements FrameInbox {
   #followClock(clockMs: number): void {
     const behindMs = this.#wallMs - clockMs
     if (behindMs > 0) {
-      if (behindMs <= CLOCK_TOLERANCE_MS || !rulesOf(this.#machine!.version).followsClockBack) return
+      if (behindMs <= CLOCK_TOLERANCE_MS) return
       this.#options.onClockSetBack?.(behindMs)
     }
     this.#wallMs = clockMs

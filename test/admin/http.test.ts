@@ -16,6 +16,9 @@ import { eventually } from '../support/eventually.ts'
 
 const status: NodeStatus = {
   node: 'n1',
+  failingScripts: [],
+  memory: { alarm: 'none', raisedBy: [] },
+  adapters: {},
   version: '1.2.3',
   clusterName: 'meshmq',
   clusterId: 'c-1',

@@ -25,31 +25,28 @@ async function start(options = {}) {
   return { store, mesh, offloadAndFail, bodies: await fill(client, 14, 3_000) }
 }
 
-it.each([6, 7])(
-  'a Redis transaction that cannot download the entries it would claim changes nothing, at machine version %i',
-  async (machineVersionMax) => {
-    const { store, mesh, offloadAndFail } = await start({ machineVersionMax })
-    const redis = redisAt(mesh)
-    await redis.xgroup('CREATE', 's', 'g', '0')
-    await redis.xreadgroup('GROUP', 'g', 'first', 'COUNT', 1, 'STREAMS', 's', '>')
-    const id = (await redis.xpending('s', 'g'))[1] as string
-    await offloadAndFail()
-    // The entry becomes idle, or the consumer's own, only within the transaction.
-    const makeIdle = () => redis.multi().call('XCLAIM', 's', 'g', 'second', 0, id, 'IDLE', 3_600_000, 'JUSTID')
-    const transactions = [
-      makeIdle().xreadgroup('GROUP', 'g', 'second', 'STREAMS', 's', '0'),
-      makeIdle().xclaim('s', 'g', 'third', 3_600_000, id),
-      makeIdle().xautoclaim('s', 'g', 'fourth', 3_600_000, 0),
-    ]
-    for (const transaction of transactions)
-      await expect(transaction.exec()).rejects.toThrow(/TRYAGAIN .* from the bucket/)
-    expect(await redis.xpending('s', 'g')).toEqual([1, id, id, [['first', '1']]])
-    store.fault = undefined
-    await expect
-      .poll(() => redis.xreadgroup('GROUP', 'g', 'first', 'STREAMS', 's', '0'), PATIENTLY)
-      .toEqual([['s', [[id, expect.any(Array)]]]])
-  },
-)
+it('a Redis transaction that cannot download the entries it would claim changes nothing', async () => {
+  const { store, mesh, offloadAndFail } = await start()
+  const redis = redisAt(mesh)
+  await redis.xgroup('CREATE', 's', 'g', '0')
+  await redis.xreadgroup('GROUP', 'g', 'first', 'COUNT', 1, 'STREAMS', 's', '>')
+  const id = (await redis.xpending('s', 'g'))[1] as string
+  await offloadAndFail()
+  // The entry becomes idle, or the consumer's own, only within the transaction.
+  const makeIdle = () => redis.multi().call('XCLAIM', 's', 'g', 'second', 0, id, 'IDLE', 3_600_000, 'JUSTID')
+  const transactions = [
+    makeIdle().xreadgroup('GROUP', 'g', 'second', 'STREAMS', 's', '0'),
+    makeIdle().xclaim('s', 'g', 'third', 3_600_000, id),
+    makeIdle().xautoclaim('s', 'g', 'fourth', 3_600_000, 0),
+  ]
+  for (const transaction of transactions)
+    await expect(transaction.exec()).rejects.toThrow(/TRYAGAIN .* from the bucket/)
+  expect(await redis.xpending('s', 'g')).toEqual([1, id, id, [['first', '1']]])
+  store.fault = undefined
+  await expect
+    .poll(() => redis.xreadgroup('GROUP', 'g', 'first', 'STREAMS', 's', '0'), PATIENTLY)
+    .toEqual([['s', [[id, expect.any(Array)]]]])
+})
 
 it('AMQP consumers begin while the bucket fails, and get their messages when it is back', async () => {
   const { store, mesh, bodies, offloadAndFail } = await start()

@@ -1,12 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { ClientSession } from '../../node/gateway/client-session.ts'
-import { Router } from '../../node/replica/router.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import type { ReplyItem } from '../../wire/frames/session.ts'
-import { toVersion5 } from '../../wire/frames/version-5.ts'
 import { limits } from '../../wire/limits.ts'
 import { encode } from '../../wire/values/msgpack.ts'
-import { encodeFrame, withExtendedHeader } from '../machine/support/frames.ts'
 import { FakeSocket, sessionOn, turn } from './fake-client.ts'
 
 /** MessagePack's extension 0x42, which is decoded as a bigint. */
@@ -61,43 +58,6 @@ describe('a session with bad input', () => {
     sessionOn(socket).replied([list as unknown as number, null, 'Protocol'])
     await turn()
     expect(socket.failures).toHaveLength(1)
-  })
-})
-
-describe('a frame with an extended header', () => {
-  const published = { kind: 'publish', session: 1, epoch: 1, seen: 0, topics: ['s'] } as const
-  const batch = { partition: 0, timestampMs: 1, producer: undefined }
-
-  function forwarding(machineVersion: () => number) {
-    const forwarded: Uint8Array[] = []
-    const router = new Router({
-      own: 'n1',
-      pendingBytesMax: 1_000_000,
-      proposer: { gather: (frame) => void forwarded.push(frame) },
-      mesh: { forward: () => {} },
-      node: { gateway: { throttle: () => {} } },
-    })
-    router.open(1, 1)
-    router.lead('n1')
-    return { forwarded, router, session: sessionOn(new FakeSocket(), {}, { machineVersion, router }) }
-  }
-
-  it('is converted until version 6 is in force, and keeps that form when the router sends it again', () => {
-    let version = 5
-    const { session, router, forwarded } = forwarding(() => version)
-    const [before, after] = [1, 2].map((sequence) => encodeFrame({ ...published, sequence, batch }))
-    session.receive(before!)
-    version = 6
-    session.receive(after!)
-    router.lead('n1')
-    expect(forwarded).toEqual([toVersion5(before!), after, toVersion5(before!), after])
-  })
-
-  it('is refused under version 5 if it has an unknown attribute, and does not reach the log', () => {
-    const { session, forwarded } = forwarding(() => 5)
-    const frame = withExtendedHeader(encodeFrame({ ...published, sequence: 1 }), 2 ** 10)
-    expect(() => session.receive(frame)).toThrow(/has an attribute that the cluster's machine version lacks/)
-    expect(forwarded).toEqual([])
   })
 })
 

@@ -9,7 +9,7 @@ import { type Entry, EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { decodeDeliverFrame } from '../../wire/frames/deliver.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
-import { CLIENT_FRAME_BYTES_MAX, decodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+import { decodeSessionFrame } from '../../wire/frames/session.ts'
 
 const BUFFER_MAX = 1_000
 const MESSAGES_PER_ENTRY = 10
@@ -98,14 +98,13 @@ function pumpOf(socket: SlowSocket, inMemory: readonly number[], bytes = 20, gon
   return { pump: new DeliveryPump(socket, pumpOptions(new BodyReader(source, fail))), reads }
 }
 
-function pumpOptions(bodies: BodyReader, clientFrameBytesMax = CLIENT_FRAME_BYTES_MAX) {
+function pumpOptions(bodies: BodyReader) {
   return {
     group: 0,
     bodies,
     bindings: new Machine(),
     logger: silentLogger,
     bufferBytesMax: BUFFER_MAX,
-    clientFrameBytesMax,
   }
 }
 
@@ -173,21 +172,6 @@ describe('the delivery pump', () => {
     pump.push(deliver(1, 1))
     pump.push(deliver(1, 11))
     expect(socket.deliveries.map(([delivery]) => delivery)).toEqual([2, 3, 6, 12, 13, 16])
-  })
-
-  it('leaves out messages that are too large for a client of the first release, and sends the others', () => {
-    const socket = new SlowSocket()
-    const source = {
-      entry: (index: number) => entryAt(index, index === 1 ? 20 : FIRST_CLIENT_FRAME_BYTES_MAX),
-      appliedIndex: () => 0,
-      readEntries: async () => [],
-      recover: () => expect.unreachable('the entries are in memory'),
-    }
-    const pump = new DeliveryPump(socket, pumpOptions(new BodyReader(source, () => {}), FIRST_CLIENT_FRAME_BYTES_MAX))
-    const { indexes, ...rest } = deliver(1, 1)
-    pump.push({ ...rest, indexes: indexes.map((index, row) => (row === 1 || row === 9 ? 2 : index)) })
-    socket.read()
-    expect(socket.deliveries.map(([delivery]) => delivery)).toEqual([1, 3, 4, 5, 6, 7, 8, 9])
   })
 
   it('does not let a consumer wait for another one whose messages come from the disk', async () => {

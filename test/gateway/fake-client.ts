@@ -18,8 +18,7 @@ import { Machine } from '../../node/machine/index.ts'
 import type { FrameSocket } from '../../node/net/frame-socket.ts'
 import { BodyReader } from '../../node/replica/body-reader.ts'
 import { Router } from '../../node/replica/router.ts'
-import { CLIENT_FRAME_BYTES_MAX, decodeSessionFrame } from '../../wire/frames/session.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { decodeSessionFrame } from '../../wire/frames/session.ts'
 
 export class FakeSocket implements FrameSocket {
   open = true
@@ -78,12 +77,11 @@ export function sessionOn(
     session = 1,
     node = 'n1',
     bufferBytesMax = 1_000_000,
-    machineVersion = () => MACHINE_VERSION,
     router,
     user = new Access([]).authenticateSync({})!,
   }: Partial<Attachment> &
     Partial<Pick<ClientSession, 'user'>> &
-    Partial<Pick<SessionOptions, 'bufferBytesMax' | 'machineVersion' | 'router'>> = {},
+    Partial<Pick<SessionOptions, 'bufferBytesMax' | 'router'>> = {},
 ): ClientSession {
   const source = {
     entry: () => undefined,
@@ -113,9 +111,7 @@ export function sessionOn(
     queries: queries ?? silentHandler,
     traffic,
     logger: silentLogger,
-    machineVersion,
     bindings: new Machine(),
-    clientFrameBytesMax: CLIENT_FRAME_BYTES_MAX,
   })
 }
 

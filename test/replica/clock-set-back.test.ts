@@ -12,7 +12,7 @@ const NOW_MS = 1_700_000_000_000
 const YEARS_MS = 2 * 365 * 24 * 3_600_000
 
 /** Returns the stamps of a leader whose clock shows these times, a second after each other, and what it reported. */
-async function stamped(version: number, lastWallMs: number, shownMs: readonly number[]) {
+async function stamped(lastWallMs: number, shownMs: readonly number[]) {
   const clock = new ManualClock()
   const entries: Uint8Array[] = []
   const reported: number[] = []
@@ -27,7 +27,7 @@ async function stamped(version: number, lastWallMs: number, shownMs: readonly nu
     onClockSetBack: (ms) => void reported.push(ms),
   })
   proposer.lead()
-  proposer.begin({ timeMs: 0, wallMs: lastWallMs, version })
+  proposer.begin({ timeMs: 0, wallMs: lastWallMs })
   for (wallMs of shownMs) {
     proposer.gather(encodeNodeCommand(0, { type: 'advance' }))
     await clock.advance(1_000)
@@ -38,7 +38,7 @@ async function stamped(version: number, lastWallMs: number, shownMs: readonly nu
 
 describe('the leader', () => {
   it('follows the corrected clock after a restart, and reports that once', async () => {
-    expect(await stamped(5, NOW_MS + YEARS_MS, [NOW_MS, NOW_MS + 1_000])).toEqual({
+    expect(await stamped(NOW_MS + YEARS_MS, [NOW_MS, NOW_MS + 1_000])).toEqual({
       wallMs: [NOW_MS, NOW_MS + 1_000],
       timeMs: [0, 1_000],
       reported: [YEARS_MS],
@@ -47,18 +47,14 @@ describe('the leader', () => {
 
   it('follows a clock that jumps ahead and back while it leads, and keeps the time of timers steady', async () => {
     const shownMs = [NOW_MS, NOW_MS + 60_000, NOW_MS + 2_000]
-    expect(await stamped(5, 0, shownMs)).toMatchObject({ wallMs: shownMs, timeMs: [0, 1_000, 2_000] })
+    expect(await stamped(0, shownMs)).toMatchObject({ wallMs: shownMs, timeMs: [0, 1_000, 2_000] })
   })
 
   it('keeps timestamps in order while the clock is only a little behind', async () => {
-    expect(await stamped(5, NOW_MS, [NOW_MS - 2_000, NOW_MS - 1, NOW_MS + 1])).toMatchObject({
+    expect(await stamped(NOW_MS, [NOW_MS - 2_000, NOW_MS - 1, NOW_MS + 1])).toMatchObject({
       wallMs: [NOW_MS, NOW_MS, NOW_MS + 1],
       reported: [],
     })
-  })
-
-  it('never goes back in machine version 4', async () => {
-    expect((await stamped(4, NOW_MS + YEARS_MS, [NOW_MS])).wallMs).toEqual([NOW_MS + YEARS_MS])
   })
 })
 

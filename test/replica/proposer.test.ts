@@ -98,7 +98,7 @@ describe('the proposer', () => {
   const counts = () => entries.map((data) => readEntry(data)!.frames)
 
   it('puts the frames of one event-loop turn into one entry', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     proposer.gather(frame())
     proposer.gather(frame())
     expect(entries).toEqual([])
@@ -108,7 +108,7 @@ describe('the proposer', () => {
 
   describe('while an entry with several frames is not applied', () => {
     beforeEach(() => {
-      proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+      proposer.begin({ timeMs: 0, wallMs: 0 })
       for (let i = 0; i < HOLD_FROM_FRAMES; i++) proposer.gather(frame())
       clock.turn()
       proposer.gather(frame())
@@ -136,7 +136,7 @@ describe('the proposer', () => {
       proposer.end()
       expect(clock.timers).toBe(0)
       proposer.lead()
-      proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+      proposer.begin({ timeMs: 0, wallMs: 0 })
       proposer.gather(frame())
       clock.turn()
       expect(counts()).toEqual([HOLD_FROM_FRAMES, 1])
@@ -144,7 +144,7 @@ describe('the proposer', () => {
   })
 
   it('begins a new entry when one has enough bytes, and gives a larger frame an entry of its own', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     const half = limits.frameBytesTarget / 2
     for (const size of [half, half, 10, 2 * limits.frameBytesTarget, 10]) proposer.gather(frame(size))
     clock.turn()
@@ -152,7 +152,7 @@ describe('the proposer', () => {
   })
 
   it('lets other sessions pass large frames that the log does not take yet, but no frame of the same session', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     const of = (session: number, bytes: number) => {
       const builder = new PublishFrameBuilder()
       builder.add('a', new Uint8Array(bytes))
@@ -183,20 +183,20 @@ describe('the proposer', () => {
     proposer.gather(frame())
     clock.turn()
     expect(entries).toEqual([])
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     clock.turn()
     expect(counts()).toEqual([1])
     proposer.gather(frame())
     proposer.end()
     clock.turn()
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     clock.turn()
     expect(counts()).toEqual([1])
   })
 
   it('keeps the other frames, in order, while the log accepts none', () => {
     capacity = 1
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     const big = limits.frameBytesTarget
     proposer.gather(frame(big))
     proposer.gather(frame(big + 1))
@@ -209,7 +209,7 @@ describe('the proposer', () => {
   })
 
   it('proposes refused frames again even if nothing is applied, as after a failed leadership transfer', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     capacity = 0
     proposer.watchTimers(50)
     clock.advance(50)
@@ -223,7 +223,7 @@ describe('the proposer', () => {
   it('drops frames when too many bytes wait for the log, and accepts frames again when there is capacity', () => {
     const megabyte = new Uint8Array(1024 * 1024)
     capacity = 0
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     for (let i = 0; i < 300; i++) proposer.gather(megabyte)
     clock.turn()
     let proposed = 0
@@ -243,7 +243,7 @@ describe('the proposer', () => {
   })
 
   it('enqueues scheduled messages when the wall clock shows their time, also after a jump of the clock', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     proposer.watchTimers(undefined, wallMs + 5_000)
     clock.advance(4_999)
     expect(entries).toHaveLength(0)
@@ -260,15 +260,8 @@ describe('the proposer', () => {
     expect(clock.timers).toBe(0)
   })
 
-  it('stamps entries of machine version 3 as the first release reads them', () => {
-    proposer.begin({ timeMs: 0, wallMs: 60_000, version: 3 })
-    proposer.gather(frame())
-    clock.turn()
-    expect(stamps()).toEqual([{ timeMs: 0, wallMs: 60_000, clockMs: 60_000 }])
-  })
-
   it('continues the machine’s time by the monotonic clock, whatever the wall clock does', () => {
-    proposer.begin({ timeMs: 7_000, wallMs: 60_000, version: 4 })
+    proposer.begin({ timeMs: 7_000, wallMs: 60_000 })
     clock.advance(250)
     wallMs = 40_000
     proposer.gather(frame())
@@ -287,7 +280,7 @@ describe('the proposer', () => {
   })
 
   it('proposes an advance when the earliest timer is due, and not before', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     proposer.watchTimers(500)
     proposer.watchTimers(900)
     proposer.watchTimers(300)
@@ -305,7 +298,7 @@ describe('the proposer', () => {
   it('proposes an advance for a timer in a year, with process timers of at most an hour', () => {
     const hourMs = 3_600_000
     const yearMs = 365 * 24 * hourMs
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     proposer.watchTimers(yearMs)
     for (let hour = 1; hour < 365 * 24; hour++) {
       expect(clock.longestMs).toBeLessThanOrEqual(hourMs)
@@ -321,7 +314,7 @@ describe('the proposer', () => {
   it('has no timer running when none is needed or this node does not lead', () => {
     proposer.watchTimers(10)
     expect(clock.timers).toBe(0)
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     proposer.watchTimers(10)
     proposer.watchTimers(undefined)
     expect(clock.timers).toBe(0)
@@ -331,7 +324,7 @@ describe('the proposer', () => {
   })
 
   it('proposes publishes without their bodies while the disk is nearly full, and other frames unchanged', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 4 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     const builder = new PublishFrameBuilder()
     for (let n = 0; n < 3; n++) builder.add('a', new Uint8Array(10_000))
     const publish = builder.finish({ group: 0, session: 7, epoch: 8, sequence: 40, seen: 0 })
@@ -359,7 +352,7 @@ describe('the proposer', () => {
   })
 
   it('marks raw Redis commands while the disk is nearly full, and refuses large ones', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 7 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     const frameOf = (bytes: number, mark = 0) => {
       const made = pipelineFrame({ session: 7, epoch: 8, sequence: 1 }, [multi(['SET', 'k', 'x'.repeat(bytes)])])
       made.pipeline![FLAGS_AT] = mark
@@ -378,7 +371,7 @@ describe('the proposer', () => {
   })
 
   it('proposes an acknowledgement without its result while the disk is nearly full', () => {
-    proposer.begin({ timeMs: 0, wallMs: 0, version: 5 })
+    proposer.begin({ timeMs: 0, wallMs: 0 })
     const report = { kind: ReportKind.value, session: 7, sequence: 1, value: new Uint8Array(10_000) }
     const item = { consumer: 1, firstDelivery: 1, count: 1, outcome: SettleOutcome.accepted, ms: 0, report }
     const settle = encodeFrame({ kind: 'settle', session: 7, epoch: 8, tag: 1, seen: 0, items: [item] })

@@ -23,7 +23,9 @@ import { hostRemoved } from './virtual-host.ts'
 
 type Publish = Methods['basic.publish']
 
-export interface ChannelServices extends ConsumerServices, Pick<AdapterHost, 'auditOf' | 'config' | 'countRefused'> {
+export interface ChannelServices
+  extends ConsumerServices,
+    Pick<AdapterHost, 'auditOf' | 'config' | 'countRefused' | 'publicFacts'> {
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies
 }

@@ -6,7 +6,6 @@
 
 import { createHash } from 'node:crypto'
 import { MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import { pause, systemClock } from '../../base/clock.ts'
 import { parseHostPort } from '../../config/address.ts'
@@ -20,7 +19,7 @@ export type KafkaPort = 'kafka' | 'kafkaExternal'
 const POLL_MS = 100
 /**
  * A stopping node appends this suffix to its advertised address, so that the cluster still knows which broker the node
- * belongs to. Nodes of release 0.3.0 cannot parse such an address, and omit it.
+ * belongs to.
  */
 const STOPPED = ' stopped'
 
@@ -107,8 +106,7 @@ export class Brokers {
   /** Marks this node's address as stopped, so that the other nodes direct clients elsewhere. */
   stop(): void {
     this.#stopPolling()
-    if (this.#host.publicFacts.version >= featureVersions.streams)
-      this.#host.cluster.advertise(this.#port, this.#address + STOPPED)
+    this.#host.cluster.advertise(this.#port, this.#address + STOPPED)
   }
 }
 

@@ -7,7 +7,6 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import { socketIdentity } from '../../auth/identity.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn } from '../../base/time-slice.ts'
@@ -98,9 +97,6 @@ export class KafkaConnection {
     this.#onError = onError
     this.#share = new BudgetShare(host.requestBudget)
     this.#login = new ConnectionLogin(async (login) => {
-      if (host.publicFacts.version < featureVersions.streams && host.cluster.isReady) {
-        throw new MeshError('Unsupported', "Kafka's clients need a cluster whose nodes all run this release")
-      }
       const client = await host.logIn(socket, login, `kafka ${this.#clientId}`.slice(0, 200))
       void this.#watch(client)
       return client

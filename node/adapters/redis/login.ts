@@ -8,7 +8,6 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import { CERTIFICATE_ISSUER } from '../../../wire/model/trust.ts'
 import type { User } from '../../auth/access.ts'
 import { socketIdentity } from '../../auth/identity.ts'
@@ -226,7 +225,6 @@ export class ConnectionLogin {
       // The adapter limits output itself: it runs no further request until the client has read its replies.
       client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60), { limitsOutput: true })
       user = this.#host.loginOf(RawClient.of(client).session)
-      await RawClient.of(client).require(featureVersions.streams, 'Redis adapter')
     } catch (error) {
       void client?.close().catch(() => {})
       if (!(error instanceof MeshError)) throw error

@@ -79,7 +79,7 @@ export interface Cluster {
   endpoints(protocol: string): Endpoint[]
   /**
    * Proposes to record the address at which this node serves the protocol, once and without retrying. An empty address
-   * withdraws the record. Needs machine version 5.
+   * withdraws the record.
    */
   advertise(protocol: string, address: string): void
 }

@@ -1,7 +1,6 @@
 /** Records in the cluster's state where clients reach a port of this node, for protocols that tell clients of other nodes. */
 
 import { MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import { every, systemClock } from '../../base/clock.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 import type { NodeConfig } from '../../config/config.ts'
@@ -19,7 +18,7 @@ export function requireAdvertised(config: NodeConfig, name: string, advertise: s
 
 /** Advertises the address, and again whenever the cluster has marked the node as lost. Returns a function that stops. */
 export function keepAdvertised(
-  { cluster, config, publicFacts }: Pick<AdapterHost, 'cluster' | 'config' | 'publicFacts'>,
+  { cluster, config }: Pick<AdapterHost, 'cluster' | 'config' | 'publicFacts'>,
   protocol: string,
   address: string,
 ): () => void {
@@ -27,6 +26,6 @@ export function keepAdvertised(
     const isKnown = cluster
       .endpoints(protocol)
       .some((each) => each.isRunning && each.node === config.id && each.address === address)
-    if (!isKnown && publicFacts.version >= featureVersions.streams) cluster.advertise(protocol, address)
+    if (!isKnown) cluster.advertise(protocol, address)
   })
 }

@@ -6,8 +6,7 @@ import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-se
 import type { SessionView } from './session-view.ts'
 
 /**
- * Declares a queue that a client of another protocol has created. `settings` replace that protocol's defaults. Needs
- * machine version 6.
+ * Declares a queue that a client of another protocol has created. `settings` replace that protocol's defaults.
  *
  * Nothing changes if the user lacks the permission `configure`, or if `settings` contradict an explicitly chosen
  * setting. The caller compares the settings afterwards, and reports a mismatch.
@@ -29,7 +28,7 @@ export async function joinQueue(
 
 /**
  * Marks the queue as declared, so that it is kept even if a Redis push created it implicitly. Resolves with false if
- * the queue was deleted in the meantime. Needs machine version 5.
+ * the queue was deleted in the meantime.
  */
 export async function keepQueue(
   client: { command(command: ControlCommand): Promise<unknown> },

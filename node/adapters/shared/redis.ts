@@ -59,8 +59,6 @@ export interface RedisServices {
   readonly longAttemptLimits: { readonly totalUnits: number; readonly bytes: number; readonly stallMsMax: number }
   /** The `jobId` for the push of a single element, with which a due job may exceed limits (ADR 64). */
   jobIdOf(list: string, element: Buffer): string | undefined
-  /** Whether the cluster's machine version supports in-memory (resident) keys and the commands on them. */
-  readonly hasResidentKeys: boolean
   /**
    * How the replica stores the key. This method and the next five check no permissions, so their results must not be
    * revealed to clients.

@@ -4,7 +4,6 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import { backgroundClock } from '../../base/clock.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AwsError } from './codec/errors.ts'
@@ -78,7 +77,6 @@ export class ClientPool {
       })
     const raw = RawClient.of(client)
     try {
-      await raw.require(featureVersions.sqs, 'SQS adapter')
       // Ask for the log positions of published messages, from which the sequence numbers of FIFO queues are derived.
       await raw.command({ type: 'reportPositions' })
     } catch (error) {

@@ -1,7 +1,7 @@
 /**
  * Records which bucket objects this node has found damaged or intact, and replicates these findings through the log.
  * Marking an object as damaged deletes nothing: it raises an alarm, keeps the local files, and makes the uploader
- * replace the object. Below machine version 7 the findings are not replicated.
+ * replace the object.
  */
 import { COMMAND_KEYS_MAX, type OffloadedSegment } from '../../machine/index.ts'
 import type { Claims } from '../claims/claims.ts'
@@ -36,8 +36,7 @@ export class Verdicts {
 
   /** The keys of the damaged objects, including those whose loss was accepted. */
   faultyKeys(): string[] {
-    const { bucket } = this.#options.machine
-    return [...(bucket.hasClaims ? bucket.current!.faultyKeys : []), ...this.#pending(true)]
+    return [...this.#options.machine.bucket.current!.faultyKeys, ...this.#pending(true)]
   }
 
   isFaulty({ object: { key } }: OffloadedSegment): boolean {
@@ -65,8 +64,8 @@ export class Verdicts {
    * that fails, or if this node uses the wrong object store.
    */
   async record(): Promise<void> {
-    const { claims, clock, machine } = this.#options
-    if (!machine.bucket.hasClaims || this.#pending(true).length + this.#pending(false).length === 0) return
+    const { claims, clock } = this.#options
+    if (this.#pending(true).length + this.#pending(false).length === 0) return
     await claims.confirmOwner().catch((error: unknown) => {
       if (claims.isOtherStore) this.#findings.clear()
       throw error
@@ -109,7 +108,6 @@ export class Verdicts {
   }
 
   #isRecordedAsFaulty(key: string): boolean {
-    const { bucket } = this.#options.machine
-    return bucket.hasClaims && bucket.current?.faultyKeys.has(key) === true
+    return this.#options.machine.bucket.current?.faultyKeys.has(key) === true
   }
 }

@@ -63,7 +63,6 @@ export class Claimer {
   /** Checks and renews the cluster's ownership of its folder when due. Call it each second while there is a leader. */
   async check(): Promise<void> {
     const { claims, clock, logger, machine, signal } = this.#options
-    if (!machine.bucket.hasClaims) return
     const [bucket, nowMs] = [machine.bucket.current!, clock.now()]
     if (bucket.claim?.name !== this.#seen.claim?.name) this.#seen = { claim: bucket.claim, atMs: nowMs }
     const stateKey = `${bucket.name} ${bucket.path} ${machine.lastTerms(1)[0]?.firstMs} ${claims.isOwner || bucket.claim?.name}`

@@ -75,9 +75,9 @@ export class Claims {
     this.#options = options
   }
 
-  /** Whether the cluster was its bucket folder's sole owner at the last check. Always true below machine version 7. */
+  /** Whether the cluster was its bucket folder's sole owner at the last check. */
   get isOwner(): boolean {
-    return !this.#options.machine.bucket.hasClaims || (this.#owned !== undefined && this.isPresent(this.#owned))
+    return this.#owned !== undefined && this.isPresent(this.#owned)
   }
 
   /** Whether the last check of the claims found that this node reaches a different object store than the cluster's. */
@@ -87,8 +87,6 @@ export class Claims {
 
   /** Rejects with BucketError unless the object store has the cluster's ownership marker. Works without a leader. */
   async confirmStore(): Promise<void> {
-    const { bucket } = this.#options.machine
-    if (!bucket.hasClaims) return
     if (this.isOtherStore) throw new BucketError(this.problem!)
     await findClaim(this.#options, this.identity()).catch((error: unknown) => {
       this.isInDoubt = true
@@ -98,9 +96,7 @@ export class Claims {
 
   /** Checks now that the cluster is the sole owner of its folder in the bucket. Rejects with BucketError if not. */
   async confirmOwner(): Promise<void> {
-    const { clock, machine, signal } = this.#options
-    if (!machine.bucket.hasClaims) await this.#refuseAnyClaim().catch(rejectAsBucketError)
-    if (!machine.bucket.hasClaims) return
+    const { clock, signal } = this.#options
     const deadlineMs = clock.now() + CLAIM_WAIT_MS
     for (; !signal.aborted && clock.now() < deadlineMs; await pause(clock, POLL_MS, signal)) {
       if ((await this.compare().catch(rejectAsBucketError)).isOwner) return
@@ -112,20 +108,6 @@ export class Claims {
   reset(): void {
     this.problem = undefined
     this.#store = { kind: 'unknown' }
-  }
-
-  /**
-   * Rejects if another cluster has claimed the folder. This is the ownership check before machine version 7. Those
-   * versions write no ownership markers, so finding a marker means that the cluster is a copy or was rolled back.
-   */
-  async #refuseAnyClaim(): Promise<void> {
-    const identity = this.identity()
-    const { isShared } = await compareClaims(this.#options, identity)
-    if (!isShared || this.#options.machine.bucket.hasClaims) return
-    throw new BucketError(
-      `another cluster has claimed the folder ${identity.path}, so this one is a copy or was rolled back, and deletes ` +
-        'nothing. It takes a folder of its own after meshmq cluster upgrade',
-    )
   }
 
   /**

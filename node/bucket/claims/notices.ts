@@ -44,7 +44,7 @@ export class Notices {
    */
   async check(): Promise<void> {
     const { clock, machine } = this.#context
-    if (!machine.bucket.hasClaims || !this.failures.mayTry('')) return
+    if (!this.failures.mayTry('')) return
     const bucket = machine.bucket.current!
     const stateKey = `${bucket.name} ${bucket.path} ${bucket.totals.borrowed > 0}`
     if (stateKey === this.#checked.stateKey && clock.now() - this.#checked.atMs < claimIntervalOf(bucket)) return
@@ -62,7 +62,6 @@ export class Notices {
   /** Returns the folders of the clusters that use this cluster's objects. Deletes expired `borrowed-by` markers. */
   async list(): Promise<readonly string[]> {
     const { machine, signal, store } = this.#context
-    if (!machine.bucket.hasClaims) return []
     const { name, path, deleteAfterMs } = machine.bucket.current!
     const borrowers: string[] = []
     for (const { key, ageMs } of await listAll(this.#context, name, path + NOTICE_PREFIX)) {

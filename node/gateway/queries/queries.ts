@@ -9,7 +9,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import type { CursorPage } from '../../../wire/frames/partition-page.ts'
 import { isLongPoll, type Query } from '../../../wire/frames/queries.ts'
-import { encodeSessionFrame } from '../../../wire/frames/session.ts'
+import { CLIENT_FRAME_BYTES_MAX, encodeSessionFrame } from '../../../wire/frames/session.ts'
 import type { StreamCursor } from '../../../wire/model/stream.ts'
 import { Access } from '../../auth/access.ts'
 import { within } from '../../base/clock.ts'
@@ -189,7 +189,7 @@ function answerNow(reply: Reply, read: () => unknown): number {
     const frame =
       value instanceof EncodedAnswer ? value.encode(id) : [encodeSessionFrame(FrameKind.answer, { id, value })]
     const length = lengthOfParts(frame)
-    if (isLarge && !session.accepts({ length }))
+    if (isLarge && length > CLIENT_FRAME_BYTES_MAX)
       throw new MeshError('LimitExceeded', 'the answer does not fit into a frame')
     if (!isLarge && length > ANSWER_BYTES_MAX) throw tooLong()
     session.sendParts(frame)

@@ -89,10 +89,6 @@ export class RedisGateway {
     return this.#replica.machine.redis.changeNothing(transactions, this.#replica.wallNow())
   }
 
-  get hasResidentKeys(): boolean {
-    return this.#replica.machine.redis.hasResidentKeys
-  }
-
   get longAttemptLimits(): Machine['redis']['longAttemptLimits'] {
     return this.#replica.machine.redis.longAttemptLimits
   }

@@ -208,7 +208,7 @@ export class RedisView {
 
   limitsUsedTo(share: number): LimitName[] {
     const store = storeOf(this.#state)
-    if (store === undefined || !this.hasResidentKeys) return []
+    if (store === undefined || !this.#state.rules.hasResidentKeys) return []
     const shares = [
       ['redisKeys', store.compacted!.values / store.maxKeys],
       ['redisBytes', store.compacted!.valueBytes / store.maxBytes],
@@ -227,10 +227,6 @@ export class RedisView {
     const stream = streams.get(name)
     if (kindOf(this.#state, name) === 'value' || queues.get(name)?.isTransient) return true
     return stream?.defaults?.protocol === Protocol.redis && !hasDependents(this.#state, stream)
-  }
-
-  get hasResidentKeys(): boolean {
-    return this.#state.rules.hasResidentKeys
   }
 
   formOf(name: string): KeyForm {

@@ -48,14 +48,6 @@ export class BucketView extends View {
     return bucket.name === '' ? undefined : bucket
   }
 
-  /**
-   * Whether the machine version supports claims, which are objects that mark a bucket folder as this cluster's. Such a
-   * version also records damaged objects in the replicated state.
-   */
-  get hasClaims(): boolean {
-    return this.state.rules.hasClaims
-  }
-
   usage(): BucketUsage | undefined {
     const { current } = this
     if (current === undefined) return undefined

@@ -184,11 +184,17 @@ it('A command with too many elements is rejected atomically, and the rest of its
 })
 
 it('A transaction writes a logged hash once for consecutive commands, and stops planning at its size limit', async () => {
-  const old = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 1))
-  const [redis, one, other, value] = [redisAt(old), newKey(), newKey(), 'x'.repeat(10_000)]
-  const together = redis.multi(upTo(100).map((n) => ['hset', one, `${Math.min(n, 99)}`, value]))
-  expect(repliesOf(await together.exec())).toEqual(upTo(100).map((n) => Number(n < 100)))
-  const alternating = redis.multi(upTo(100).map((n) => ['hset', n % 2 === 0 ? one : other, `${n}`, 'y'.repeat(10_000)]))
+  const own = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const [redis, one, other, value] = [redisAt(own), newKey(), newKey(), 'x'.repeat(10_000)]
+  // After a large string, the rest of a transaction keeps its key in the log.
+  const inLog = (key: string) => [
+    ['set', key, value],
+    ['del', key],
+  ]
+  const together = redis.multi([...inLog(one), ...upTo(100).map((n) => ['hset', one, `${Math.min(n, 99)}`, value])])
+  expect(repliesOf(await together.exec()).slice(2)).toEqual(upTo(100).map((n) => Number(n < 100)))
+  const writes = upTo(100).map((n) => ['hset', n % 2 === 0 ? one : other, `${n}`, 'y'.repeat(10_000)])
+  const alternating = redis.multi([...inLog(one), ...inLog(other), ...writes])
   expect(await errorOf(alternating.exec())).toMatch(/^EXECABORT.*each change of a hash writes all/)
   expect(Object.values(await redis.hgetall(one))).toEqual(upTo(99).map(() => value))
 })

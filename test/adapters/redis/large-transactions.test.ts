@@ -37,25 +37,6 @@ it('A connection watches up to 100,000 keys, and a key that it names again count
   expect(await redis.multi().incr(newKey()).exec()).toBe(null)
 })
 
-it('Machine version 8 keeps its limits, and its WATCH works', async () => {
-  const old = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 8 }, 1))
-  const [redis, { exchange }] = [redisAt(old), await socketAt(old)]
-  expect(errorsOf(await exchange(transactionOf(Array(65_536).fill('INCR n'))))).toEqual([
-    '-REFUSED a transaction may have 65535 commands',
-    expect.stringMatching(/^-EXECABORT/),
-  ])
-  await expect(redis.multi().del(namesOf(65_536)).exec()).rejects.toMatchObject({
-    previousErrors: [{ message: expect.stringContaining('a transaction may have 65535 commands') }],
-  })
-  expect(errorsOf(await exchange(transactionOf(Array(105).fill(`SADD s${' a'.repeat(10_000)}`))))).toEqual([
-    '-REFUSED a transaction may have 1048576 arguments',
-    expect.stringMatching(/^-EXECABORT/),
-  ])
-  expect(await errorOf(redis.watch(namesOf(4_097)))).toBe('REFUSED a connection may watch 4096 keys')
-  await redis.watch('n')
-  expect(await redis.multi().incr('n').exec()).toEqual([[null, 1]])
-})
-
 it('Watched keys, subscriptions and queued commands share a budget, of which each connection is assured a part', async () => {
   const small = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, gatewayPendingBytesMax: 1.5 * 1024 ** 2 }, 1))
   // The budget has 24 MiB. Each of these takes more than half of it.

@@ -251,15 +251,6 @@ it('KEYS and FLUSHDB see every form of key in their database, and FLUSHDB leaves
   expect([await redis.keys('*'), await other.keys('*')]).toEqual([['declared'], ['set']])
 })
 
-it('Below machine version 7, a new command says what it needs', async () => {
-  const redis = redisAt(closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 1)))
-  expect([await errorOf(redis.sadd('set', 'a')), await redis.incr('count'), await redis.keys('*')]).toEqual([
-    expect.stringContaining('SADD needs machine version 7'),
-    1,
-    ['count'],
-  ])
-})
-
 it('A node warns while a limit on Redis keys is nearly reached', async () => {
   const own = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
   const [redis, { admin }] = [redisAt(own), closeAfterTest(await own.client('n1'))]

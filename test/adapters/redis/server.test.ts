@@ -1,10 +1,9 @@
 /** CLIENT INFO, CLIENT LIST, INFO and WAIT. */
 import type { Redis } from 'ioredis'
 import { expect, it } from 'vitest'
-import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { errorOf, REDIS_PORT, redisAt, socketAt, useCluster } from './cluster.ts'
+import { errorOf, redisAt, socketAt, useCluster } from './cluster.ts'
 
 const token = 'node-token-0123456789'
 const mesh = useCluster(3, { tokens: [token] })
@@ -100,12 +99,4 @@ it('INFO counts connections, commands and errors', async () => {
   expect(growth).toEqual([1, 9, expect.toSatisfy((bytes) => bytes > 500), 3, 1])
   expect(await redis.info('commandstats')).toMatch(/^cmdstat_incr:calls=3,usec=[1-9]\d*,usec_per_call=[\d.]+\r$/m)
   expect(await redis.info()).not.toContain('cmdstat')
-})
-
-it('Before machine version 7, a node sends its peers no listing query and no large broadcast', async () => {
-  const older = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 6 }, 3))
-  const [near, far] = [redisAt(older, 'n1', { connectionName: 'n1' }), redisAt(older, 'n2')]
-  await far.ping()
-  expect(await names(near)).toEqual(['n1'])
-  expect(await errorOf(near.publish('news', Buffer.alloc(1024 * 1024)))).toMatch(/may have 1048568 bytes/)
 })

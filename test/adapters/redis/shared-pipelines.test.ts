@@ -216,15 +216,6 @@ it('A connection whose writes are rejected does not keep the others from sharing
   expect(sessions.length).toBeLessThan(others.length)
 })
 
-it('Connections share nothing while the cluster has machine version 5', async () => {
-  const old = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, machineVersionMax: 5 }, 1))
-  const all = upTo(5).map(() => redisAt(old))
-  await Promise.all(all.map((redis) => redis.exists('none')))
-  const pipelines = watchPipelines()
-  await Promise.all(all.map((redis, i) => redis.set(`key${i}`, i)))
-  expect(new Set(pipelines).size).toBe(5)
-})
-
 it.each([
   ['a push behind the moved element', 'lpush', 'a', 1, 1],
   ['a push in front of it', 'rpush', 'old', 2, 1],

@@ -118,16 +118,13 @@ describe('an access key', () => {
     )
   })
 
-  it('needs a valid id, a long accessKeySecret and machine version 5', async () => {
+  it('needs a valid id and a long accessKeySecret', async () => {
     await expect(start({ accessKeySecret: 'short' })).rejects.toThrow('accessKeySecret: must have at least 32')
-    const { node } = await start({ machineVersionMax: 4 })
-    // The calls wait this long for the machine version.
-    const { admin } = closeAfterTest(await node.connect({ publishTimeoutMs: 100, logger: false }))
+    const { node } = await start()
+    const { admin } = closeAfterTest(await node.connect({ logger: false }))
     const setKeys = (accessKeys: unknown) => admin.setUser('ann', { accessKeys: accessKeys as never })
     await expect(setKeys({ short: true })).rejects.toThrow('must be 20 upper-case letters and digits')
     await expect(setKeys(['A'.repeat(20)])).rejects.toThrow('must be an object')
-    await expect(setKeys({ ['A'.repeat(20)]: true })).rejects.toMatchObject({ code: 'Unsupported' })
-    await expect(admin.generateAccessKey()).rejects.toMatchObject({ code: 'Unsupported' })
   })
 })
 

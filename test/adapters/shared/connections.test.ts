@@ -110,12 +110,3 @@ it('lists the disk and memory of all members, and names one that is down', async
     { node: 'n3', problem: 'the member does not answer' },
   ])
 })
-
-it('asks no other member before the cluster is upgraded', async () => {
-  const old = closeAfterTest(await LoopbackMesh.start({ machineVersionMax: 5 }, 2))
-  await old.client('n2', { name: 'worker' })
-  const { admin } = await old.client('n1')
-  expect((await admin.nodes())[1]).toEqual({ node: 'n2', problem: 'the cluster is not upgraded yet' })
-  const [row] = (await admin.connections({ search: 'worker' })).connections
-  await expect(admin.closeConnection(row!.session)).rejects.toMatchObject({ code: 'Unsupported' })
-})

@@ -7,10 +7,10 @@ import { MessageReader } from '../../../node/replica/body-reader.ts'
 import { EntryType } from '../../../raft/index.ts'
 import { FrameKind, viewOf } from '../../../wire/frame.ts'
 import { readPublishFrame } from '../../../wire/frames/publish.ts'
-import { toVersion5 } from '../../../wire/frames/version-5.ts'
 import { fc, runs } from '../../support/property.ts'
 import { damagedFrame, frameWithMessages } from '../random/frame-forms.ts'
 import { encodeFrame, entryOf, withExtendedHeader } from '../support/frames.ts'
+import { toVersion5 } from '../support/version-5.ts'
 import { codeOf, World } from '../support/world.ts'
 
 const batch = { partition: 0, timestampMs: 7, producer: undefined }

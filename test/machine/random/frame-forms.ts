@@ -1,9 +1,9 @@
 /** Random frames with messages, in all their kinds and forms, intact or damaged. */
 import { viewOf } from '../../../wire/frame.ts'
-import { toVersion5 } from '../../../wire/frames/version-5.ts'
 import { fc } from '../../support/property.ts'
 import { pipelineFrame } from '../redis/client.ts'
 import { encodeFrame, type Sender, type TestFrame, withExtendedHeader } from '../support/frames.ts'
+import { toVersion5 } from '../support/version-5.ts'
 
 type NextOf = Sender & { readonly sequence: number }
 type Publish = Extract<TestFrame, { kind: 'publish' }>

@@ -17,10 +17,10 @@ import { publishHeader } from '../../../wire/frames/publish-header.ts'
 import { refusePublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { encodeSettleFrame, type SettleItem } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
-import { toVersion5 } from '../../../wire/frames/version-5.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { encodeProperties } from '../../../wire/message/message.ts'
 import { encodeBytes } from '../../../wire/message/raw-message.ts'
+import { toVersion5 } from './version-5.ts'
 
 /** The session and epoch of a frame's sender. */
 export interface Sender {

@@ -46,8 +46,7 @@ export async function putUser(call: Call, name: string): Promise<PutResult> {
   // The permission `manage` is granted and revoked together with RabbitMQ's tag `administrator`, which allows setting
   // policies and deleting virtual hosts. Other tags do not change `manage`.
   const manage = (admin || known?.rights.admin) && { manage: admin }
-  // Send `policymaker` only to grant or revoke it, since machine version 5 rejects the field even if false.
-  const rights = { admin, observe, ...manage, ...((policymaker || known?.rights.policymaker) && { policymaker }) }
+  const rights = { admin, observe, ...manage, policymaker }
   // Skip an unchanged password: setting it would close the user's connections and delete its SCRAM verifiers.
   const isSame = known?.hasPassword && !hash && given.password && (await hasPassword(call, name, given.password))
   await call.raw.command({

@@ -9,7 +9,6 @@ import {
   type Settlement,
 } from '../../../../client/raw/index.ts'
 import type { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
@@ -56,7 +55,7 @@ interface DeliverySettings {
   readonly ackTimeoutMs: number
 }
 
-export interface ConsumerServices extends Pick<AdapterHost, 'publicFacts' | 'viewOf' | 'cluster'> {
+export interface ConsumerServices extends Pick<AdapterHost, 'viewOf' | 'cluster'> {
   readonly streamBuffers: StreamBuffers
 }
 
@@ -112,10 +111,7 @@ export class Consumers {
       throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
     const { noAck } = method
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
-    const most =
-      this.#services.publicFacts.version < featureVersions.virtualHosts
-        ? limits.prefetchMax
-        : limits.consumerPrefetchMax
+    const most = limits.consumerPrefetchMax
     const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
     const name = this.#context.host.fullName(source)
     const settings = this.#view.queueInfo(name) ?? (await this.#awaitSettings(source))
@@ -205,13 +201,7 @@ export class Consumers {
     if (this.#isLimited) throw notForStreams(host, 'global qos', queue)
     const reader = new StreamReader(this.#view, this.#raw.idPrefix, stream.name, what)
     const consumer = new StreamConsumer(this.#context, reader, this.#services.streamBuffers, given, this.#prefetch, {
-      registration: streamRegistration(
-        this.#context.client,
-        this.#raw,
-        this.#services.publicFacts,
-        stream.name,
-        consumerTag,
-      ),
+      registration: streamRegistration(this.#context.client, this.#raw, stream.name, consumerTag),
       deliver: (message, content, delivery) => {
         const fields = { consumerTag, deliveryTag: ++this.#lastTag, redelivered: false }
         this.#track(fields.deliveryTag, delivery, ackTimeoutMs)

@@ -1,7 +1,6 @@
 /** The AMQP methods that declare, bind and delete exchanges. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { recoverable } from '../../../logging/audit.ts'
@@ -90,9 +89,6 @@ export class Exchanges {
 
   async #make(exchange: string, method: Methods['exchange.declare']): Promise<void> {
     const settings = readExchange(this.#host, exchange, method)
-    if (method.type.startsWith('x-') && this.#publicFacts.version < featureVersions.virtualHosts) {
-      throw new AmqpError(406, `the exchange type '${method.type}' needs a cluster whose nodes all run 0.3.0 or later`)
-    }
     const command = { type: 'declareExchange', exchange: this.#host.fullName(exchange), ...settings } as const
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (hasCode(error, 'Forbidden') && exchange.startsWith('amq.')) throw reserved('exchange', exchange)

@@ -5,7 +5,6 @@
 
 import type { ForwardedDelivery, Packed, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
@@ -249,8 +248,7 @@ export class Publisher {
    * reaches a stream. Also true for an unknown name, since a new stream may not be in the local replica yet.
    */
   #mayBeStream(name: string): boolean {
-    if (this.#publicFacts.kindOf(name) === 'queue') return false
-    return this.#publicFacts.version >= featureVersions.streams && streamNameProblem(name) === undefined
+    return this.#publicFacts.kindOf(name) !== 'queue' && streamNameProblem(name) === undefined
   }
 
   #isStream(queue: string): boolean {

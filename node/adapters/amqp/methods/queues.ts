@@ -1,7 +1,6 @@
 /** The AMQP methods that declare, bind, purge and delete queues. A queue of the type `stream` is a stream. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import { amqpDefaultsOf, Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
@@ -196,8 +195,7 @@ export class Queues {
       if (this.#publicFacts.kindOf(command.queue) === undefined) return void (await this.#raw.command(command))
       await this.#join(command.queue, settings)
       await this.#compare(queue, settings)
-      const isGone =
-        this.#publicFacts.version >= featureVersions.streams && !(await keepQueue(this.#raw, this.#view, command.queue))
+      const isGone = !(await keepQueue(this.#raw, this.#view, command.queue))
       if (isGone) await this.#raw.command(command)
     })
     await this.#recoverable('configureQueue', queue, declaring)
@@ -226,16 +224,13 @@ export class Queues {
    * Applies the arguments of a `queue.declare` to an existing queue, if a client of another protocol has created it.
    */
   async #join(name: string, wanted: QueueSettings): Promise<void> {
-    const current = this.#publicFacts.version >= featureVersions.sharedNames ? this.#declared(name) : undefined
+    const current = this.#declared(name)
     if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
     await joinQueue(this.#raw, this.#view, Protocol.amqp, name, chosenSettings(current, wanted))
   }
 
   async #makeStream(queue: string, given: string, settings: QueueSettings): Promise<void> {
     if (given === '') throw new AmqpError(406, 'cannot declare a server-named queue of type stream')
-    if (this.#publicFacts.version < featureVersions.streams) {
-      throw new AmqpError(406, "the queue type 'stream' needs a cluster whose nodes all run 0.3.0 or later")
-    }
     const amqp = settings.amqp!
     const stream = this.#host.fullName(queue)
     const retention = retentionOf(amqp)

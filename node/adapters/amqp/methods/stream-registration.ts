@@ -4,8 +4,6 @@
  */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { featureVersions } from '../../../../wire/features.ts'
-import type { PublicFacts } from '../../shared/session-view.ts'
 
 /** Each connection numbers the stream consumers that it registers. This map has the last number of each connection. */
 const lastNumbers = new WeakMap<object, number>()
@@ -19,7 +17,6 @@ export interface StreamRegistration {
 export function streamRegistration(
   connection: object,
   raw: RawClient,
-  publicFacts: PublicFacts,
   stream: string,
   name: string,
 ): StreamRegistration {
@@ -29,7 +26,7 @@ export function streamRegistration(
   let state: 'none' | 'sent' | 'added' = 'none'
   return {
     async add() {
-      if (state === 'added' || publicFacts.version < featureVersions.sharedNames) return
+      if (state === 'added') return
       state = 'sent'
       await raw.command({ type: 'addStreamReader', stream, reader, name })
       if (state === 'sent') state = 'added'

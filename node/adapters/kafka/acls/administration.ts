@@ -1,7 +1,6 @@
 /** DescribeAcls, CreateAcls and DeleteAcls, which show and change the permissions of users. They need `admin`. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import {
   type DeniedPatterns,
@@ -157,8 +156,7 @@ async function usersOf({ raw }: RequestContext): Promise<readonly UserInfo[]> {
 async function usersToChange(context: RequestContext, items: number): Promise<readonly UserInfo[]> {
   const users = await usersOf(context)
   if (items > ITEMS_MAX) throw refused(`a request may have ${ITEMS_MAX} ACLs or filters`)
-  if (context.host.publicFacts.version >= featureVersions.finePermissions) return users
-  throw new KafkaError(Code.unsupportedVersion, 'ACLs can be changed once all nodes of the cluster run this release')
+  return users
 }
 
 function changed({ rights, denied = {} }: Permissions, entries: readonly Entry[], isAdded: boolean): Permissions {

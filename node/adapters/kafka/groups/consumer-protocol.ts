@@ -5,7 +5,6 @@
 
 import { randomUUID } from 'node:crypto'
 import { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import {
   HEARTBEAT_REPORT_MS,
@@ -97,7 +96,6 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   checkRequest(request, context)
   const { memberEpoch: epoch } = request
   const identity = { group: name, member: request.memberId || randomUUID(), instance: request.instanceId ?? undefined }
-  if (epoch === JOIN) await context.raw.require(featureVersions.kafkaConsumerProtocol, 'group.protocol=consumer')
   // A node that is cut off from the others must not confirm an assignment, so every heartbeat waits for a ReadIndex.
   await currentGroup(context, request.groupId)
   const answers = lastAnswers.get(context.raw) ?? new Map<string, LastAnswer>()

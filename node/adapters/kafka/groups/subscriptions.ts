@@ -1,8 +1,3 @@
-/**
- * Checks whether the streams that match a member's subscription still equal those recorded in its group. Regular
- * expressions are evaluated here, in time slices, so they cost the state machine nothing.
- */
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import {
@@ -57,8 +52,7 @@ export async function resolveSubscription(
   cost = { topics: 0 },
 ): Promise<ResolvedSubscription> {
   if (regex === '') return { topics, regex, matches: [] }
-  const hasHigherLimit = context.host.publicFacts.version >= featureVersions.higherKafkaLimits
-  const compiled = wholeNameRegex(regex, hasHigherLimit ? limits.subscriptionRegexSizeMax : limits.policyPatternSizeMax)
+  const compiled = wholeNameRegex(regex, limits.subscriptionRegexSizeMax)
   cost.topics += compiled.size / REGEX_PARTS_PER_TOPIC
   const matches = await runInTimeSlices(systemClock, matchingStreams(context, compiled, cost))
   return { topics, regex, matches }

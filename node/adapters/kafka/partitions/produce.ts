@@ -3,7 +3,6 @@
  * it is (a stored batch, ADR 43), and otherwise one message for each record. Every `acks` is as durable as `all`.
  */
 
-import { featureVersions } from '../../../../wire/features.ts'
 import type { BatchProducer } from '../../../../wire/frames/batch.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -64,12 +63,6 @@ interface Progress {
 }
 
 export const produce: Handler<'Produce'> = async (request, context) => {
-  // Catch up if the client uses KIP-890 but the local replica's machine version lacks it. The client may have learned
-  // of an upgrade from another node.
-  const mayLag =
-    context.version >= ADDS_PARTITION_FROM_VERSION &&
-    context.host.publicFacts.version < featureVersions.kafkaTransactionEpochs
-  if (mayLag && request.transactionalId !== null) await context.catchUp()
   const isKnown = request.topicData.every(({ name, partitionData }) => {
     const partitions = context.view.streamMetadata(streamNameOf(name) ?? '')?.partitions ?? 0
     return partitionData.every(({ index }) => index < partitions)
@@ -82,8 +75,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
     ))
   if (context.raw.isBusy) await context.raw.untilIdle(context.signal)
   const progress: Progress = { isCurrent, bytesLeft: REQUEST_BYTES_MAX, items: 0 }
-  const hasFlags = context.host.publicFacts.version >= featureVersions.kafkaTransactionEpochs
-  const addsPartition = hasFlags && request.transactionalId !== null && context.version >= ADDS_PARTITION_FROM_VERSION
+  const addsPartition = request.transactionalId !== null && context.version >= ADDS_PARTITION_FROM_VERSION
   const batchOrder = BatchOrder.of(context)
   const storing = []
   for (const { name, partitionData } of request.topicData) {
@@ -98,7 +90,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
         if (error instanceof KafkaError) context.host.countRefused(errorCodeOf(error), count)
         throw error
       }
-      const arrival = hasFlags ? batchOrder.arrive(name, index, records) : undefined
+      const arrival = batchOrder.arrive(name, index, records)
       const sending = send(context, request, progress, name, index, records, { addsPartition, order: arrival?.order })
       const stored = attempt(() => sending.then(({ answer }) => answer).catch(refuse), errorsOf(context, request, name))
       const answer = stored.then((result) => {
@@ -161,10 +153,8 @@ async function send(
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')
   const configs = storedConfigs(stream.config)
   const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')), flags)
-  const hasHigherLimit = context.host.publicFacts.version >= featureVersions.higherKafkaLimits
-  const recordsMax = hasHigherLimit ? limits.batchRecordsMax : limits.batchMessagesMax
-  if (batch.count > recordsMax)
-    throw new KafkaError(Code.messageTooLarge, `the batch has more than ${recordsMax} records`)
+  if (batch.count > limits.batchRecordsMax)
+    throw new KafkaError(Code.messageTooLarge, `the batch has more than ${limits.batchRecordsMax} records`)
   if (batch.codec === Codec.zstd && version < ZSTD_FROM_VERSION) {
     throw new KafkaError(Code.unsupportedCompressionType, `zstd needs version ${ZSTD_FROM_VERSION} of Produce`)
   }

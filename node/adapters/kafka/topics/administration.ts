@@ -13,7 +13,6 @@ import { checkedConfigs, describedConfigs } from './configs.ts'
 import { findStream, INTERNAL_TOPICS, permittedName, topicFinder, topicIdOf } from './names.ts'
 import {
   type Configs,
-  checkSupported,
   configOf,
   configsOf,
   defaultsOf,
@@ -53,7 +52,6 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
     if (++commands > limits.partitionsMax) {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
-    checkSupported(configs, host.publicFacts.version)
     // A new topic's stream is normally bound to its own name. Binding needs the permission `subscribe`, which no Kafka
     // ACL grants, so a user without it gets a stream without the binding. That exception does not apply to a user with
     // the permission `queues`, who must have `subscribe`.

@@ -10,7 +10,6 @@ import {
   type Configs,
   ConfigType,
   checkedConfig,
-  checkSupported,
   configOf,
   configsOf,
   consistent,
@@ -139,7 +138,6 @@ async function alter(
     // Apply the change to the topic's own retention, and not to the retention in effect. Otherwise a limit from a
     // policy would be stored in the topic.
     const changedConfigs = change(configsOf(stream))
-    checkSupported(changedConfigs, context.host.publicFacts.version)
     const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }
     const { count } = stream.retention
     const retention = { ...wanted.retention, ...(count && { count }) }

@@ -1,9 +1,3 @@
-/**
- * The configs of topics. A stream stores the explicitly set configs as JSON. Retention and compaction are read from the
- * stream's own settings instead, because clients of other protocols may change them. The cleaner reads its configs
- * from the JSON (node/streams/cleaning/schedule.ts). Configs that have no effect in meshmq are stored and returned.
- */
-import { featureVersions } from '../../../../wire/features.ts'
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { CLEANING_DELAY_MS, type RetentionLimits, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
@@ -115,15 +109,6 @@ export function consistent(configs: Configs): Configs {
   const [least, most] = ['min.compaction.lag.ms', 'max.compaction.lag.ms']
   if (Number(configOf(configs, least)) <= Number(configOf(configs, most))) return configs
   throw new KafkaError(Code.invalidConfig, `the topic config '${least}' must not exceed '${most}'`)
-}
-
-/** Throws KafkaError if the cluster's machine version would ignore one of the configs. */
-export function checkSupported(configs: Configs, machineVersion: number): void {
-  if (machineVersion >= featureVersions.bucket || !streamSettingsOf(configs).offload) return
-  throw new KafkaError(
-    Code.invalidConfig,
-    `the topic config 'remote.storage.enable' needs machine version ${featureVersions.bucket}`,
-  )
 }
 
 export function streamSettingsOf(configs: Configs): {

@@ -2,7 +2,6 @@
 
 import { arch, machine, totalmem, type } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
-import { featureVersions } from '../../../../wire/features.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
@@ -84,7 +83,8 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   Limits({ services }) {
     const fields: Fields = { heap_limit: getHeapStatistics().heap_size_limit }
     fields.resident_prefixes = JSON.stringify(services.host.redis.residentPrefixes)
-    fields.resident_groups = Number(services.host.publicFacts.version >= featureVersions.residentGroups)
+    // `meshmq migrate` of release 0.7.0 copies groups into memory only if it finds this field.
+    fields.resident_groups = 1
     for (const { name, used, limit } of services.host.redis.limits()) {
       if (/^(redis|queues$|partitions$)/.test(name)) fields[`limit_${name}`] = `used=${used},limit=${limit}`
     }

@@ -1,6 +1,5 @@
 /** MULTI and WATCH. The connection passes the queued commands of an EXEC to its executor. */
 
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { systemClock } from '../../../base/clock.ts'
@@ -43,7 +42,7 @@ export function enqueue(
   queued.argumentCount += args.length + parts - 1
   const problem =
     rejection ??
-    problemOf(connection, queued, request) ??
+    problemOf(queued, request) ??
     holdingError(connection, 'queued commands', queued.commandCount, queued.peakBytes - queued.heapBytes)
   queued.isAborted ||= problem !== undefined
   if (queued.isAborted) Object.assign(queued, emptyQueue(), { isAborted: true })
@@ -59,29 +58,15 @@ export function emptyQueue(): QueuedCommands {
   return { requests: [], bytes: 0, commandCount: 0, argumentCount: 0, heapBytes: 0, peakBytes: 0, isAborted: false }
 }
 
-function problemOf(connection: Connection, queued: QueuedCommands, request: Request): ErrorReply | undefined {
+function problemOf(queued: QueuedCommands, request: Request): ErrorReply | undefined {
   if (request.command!.flags?.includes('no_multi')) {
     return refusal(`Command not allowed inside a transaction: ${word(request.args[0])}`)
   }
-  const { commandsMax, argumentsMax } = transactionLimitsOf(connection)
+  const { transactionCommandsMax: commandsMax, transactionArgumentsMax: argumentsMax } = limits
   const { commandCount, bytes, argumentCount } = queued
   if (commandCount > commandsMax) return refusal(`a transaction may have ${commandsMax} commands`)
   if (argumentCount > argumentsMax) return refusal(`a transaction may have ${argumentsMax} arguments`)
   return bytes > limits.messageBytesMax ? refusal(`a transaction may have ${limits.messageBytesMax} bytes`) : undefined
-}
-
-/** The lower limits of a cluster that does not have `featureVersions.largeRedisTransactions` yet. */
-const LEGACY_TRANSACTION_LIMITS = { commandsMax: limits.batchMessagesMax, argumentsMax: 2 ** 20, watchedMax: 4_096 }
-const TRANSACTION_LIMITS = {
-  commandsMax: limits.transactionCommandsMax,
-  argumentsMax: limits.transactionArgumentsMax,
-  watchedMax: limits.watchedKeysMax,
-}
-
-function transactionLimitsOf({ services }: Connection): Record<keyof typeof TRANSACTION_LIMITS, number> {
-  return services.host.publicFacts.version < featureVersions.largeRedisTransactions
-    ? LEGACY_TRANSACTION_LIMITS
-    : TRANSACTION_LIMITS
 }
 
 /** For EXEC: leaves MULTI mode and returns the queued requests. Throws an error reply if they must not run. */
@@ -144,7 +129,7 @@ export const transactionCommands: Commands = {
           .map((key) => anyNameOf(connection, key))
           .filter((name) => !watched.byName.has(name)),
       )
-      const [count, { watchedMax }] = [watched.byName.size + names.size, transactionLimitsOf(connection)]
+      const [count, watchedMax] = [watched.byName.size + names.size, limits.watchedKeysMax]
       if (count > watchedMax) throw refusal(`a connection may watch ${watchedMax} keys`)
       const reads = new Reads(services.host, (await connection.client()).session)
       await reads.catchUp()

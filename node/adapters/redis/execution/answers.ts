@@ -70,13 +70,7 @@ function failureOf(connection: Connection, { count, writes, operations }: Planne
   return new Aggregate('sequence', new Array<Reply>(count).fill(reply))
 }
 
-/**
- * Whether each operation is either a read, or a redelivery of pending entries from an offloaded stream.
- *
- * Before machine version 7, a redelivery can include entries that the node has not loaded, such as entries that became
- * idle meanwhile. The client may then get an error although the redelivery was applied. That is safe, because the
- * entries stay pending.
- */
+/** Whether each operation is either a read, or a redelivery of pending entries from an offloaded stream. */
 function redeliversOffloaded({ login, services }: Connection, operations: readonly Operation[]): boolean {
   const view = login.raw && services.host.viewOf(login.raw.session)
   return operations.every(

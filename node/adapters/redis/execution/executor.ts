@@ -6,7 +6,6 @@
  */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
@@ -189,11 +188,9 @@ export class Executor {
     return outcome
   }
 
-  /** Undefined if Redis cannot use the stream, or if the machine version is too old to register its readers. */
+  /** Undefined if Redis cannot use the stream. */
   #streamId(raw: RawClient, name: string): number | undefined {
-    const { publicFacts, viewOf } = this.#connection.services.host
-    const stream =
-      publicFacts.version < featureVersions.sharedNames ? undefined : viewOf(raw.session).streamMetadata(name)
+    const stream = this.#connection.services.host.viewOf(raw.session).streamMetadata(name)
     return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
   }
 

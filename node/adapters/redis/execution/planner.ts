@@ -9,7 +9,6 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import {
   type Condition,
@@ -190,7 +189,7 @@ export class Planner implements Plan {
       } catch (thrown) {
         if (!(thrown instanceof Dependency)) throw thrown
         const { redis } = this.connection.services.host
-        if (redis.hasResidentKeys && redis.formOf(thrown.name) !== 'object') throw thrown
+        if (redis.formOf(thrown.name) !== 'object') throw thrown
         throw refusal(`${quoted(args[0])} cannot follow another change of the key '${thrown.name}' in one transaction`)
       }
       if (this.#valueBytes > limits.messageBytesMax) throw tooManyValueBytes
@@ -393,8 +392,8 @@ export class Planner implements Plan {
       return MISSING
     }
     this.require({ name, version: key.version, kinds: [key.kind] })
-    const { kind, ttlMs, isDeclared } = key
-    return { kind, current: await this.reads.current(key), hasTtl: Number.isFinite(ttlMs), isDeclared }
+    const { kind, ttlMs } = key
+    return { kind, current: await this.reads.current(key), hasTtl: Number.isFinite(ttlMs) }
   }
 
   earlierChanges(name: string): ListChanges | UnpredictedList {
@@ -402,7 +401,6 @@ export class Planner implements Plan {
     const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
     if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
     const { operations, messages } = this.#step
-    const mayFollowPush = this.connection.services.host.publicFacts.version >= featureVersions.sharedNames
     const gone = new Set(operations.flatMap((each) => (each.type === 'remove' ? (each.pushed ?? []) : [])))
     const changes: ListChanges = { removed: [], pushed: { left: [], right: [] } }
     let end = 0
@@ -411,7 +409,6 @@ export class Planner implements Plan {
       if ('count' in each) end += each.count
       if (!isChange(each) || (each.type === 'expire' && !deletesKey(each))) continue
       if (each.type === 'remove') changes.removed.push(...each.messages)
-      else if (!mayFollowPush) dependOn(name)
       else if (each.type !== 'push') return unpredicted(name, this.#step)
       else {
         for (let number = first; number < end; number++) {

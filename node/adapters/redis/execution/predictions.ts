@@ -12,7 +12,6 @@ export interface Prediction {
    * condition with which the state machine would verify it.
    */
   readonly isAssumed?: boolean | undefined
-  readonly isDeclared?: boolean | undefined
 }
 
 /** A planned operation on a key. `other` stands for any operation that may create or empty a list or a stream. */
@@ -32,7 +31,7 @@ export const UNREAD: Prediction = { ...MISSING, hasTtl: undefined, isAssumed: tr
  */
 export function predict(before: Prediction | undefined, change: Change): Prediction | undefined {
   if (change.type === 'delete') {
-    if (before?.kind === 'other' || before?.isDeclared) return before
+    if (before?.kind === 'other') return before
     // Whether DEL removes the key is only certain if the key was known to hold a value or to be missing. In other cases
     // the prediction is an assumption: a queue of this name may have been declared meanwhile, or a stream may refuse
     // its deletion.

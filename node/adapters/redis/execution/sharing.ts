@@ -4,7 +4,6 @@
 
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { errorOf } from '../../../redis-keyspace/base/errors.ts'
 import { validNameOf } from '../../../redis-keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../redis-keyspace/base/replies.ts'
@@ -96,9 +95,7 @@ export class Sharing {
   }
 
   #mayShare(requests: readonly Request[]): boolean {
-    const { connections, host } = this.#connection.services
-    // Shared pipelines need the per-key wait queues of machine version 6, or conflicting writers could starve.
-    if (connections.size === 1 || host.publicFacts.version < featureVersions.sharedNames) return false
+    if (this.#connection.services.connections.size === 1) return false
     return requests.length <= REQUESTS_MAX && bytesOf(requests) <= BYTES_MAX
   }
 

@@ -4,7 +4,7 @@
  * only as many as there are messages.
  *
  * A list must not expire while a pop is blocked on it. The state machine normally ensures that by recording blocked
- * pops. Where it has no such record, as in machine version 5, one of the blocked pops runs again at intervals, since
+ * pops. Where it has no such record, as at its limit on them, one of the blocked pops runs again at intervals, since
  * each pop counts as a use of its lists.
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'

@@ -17,8 +17,6 @@ import { messageOfString } from '../mapping.ts'
 import { KEY_EVENT_CHANNELS } from './key-events.ts'
 import { GLOB, subscriptionBytesOf } from './subscriptions.ts'
 
-/** The size limit of a Pub/Sub message before machine version 7: the limit of a broadcast, minus encoding overhead. */
-const SMALL_MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
 const SUBSCRIPTIONS_MAX = 100_000
 const COUNTED_CHANNELS_MAX = 10_000
 /**
@@ -95,7 +93,7 @@ function publish(isShard: boolean): PlannedCommand {
     flags: ['pubsub'],
     plan(plan, args) {
       const { services, login } = plan.connection
-      const bytesMax = services.host.redis.hasResidentKeys ? limits.pubSubBytesMax : SMALL_MESSAGE_BYTES_MAX
+      const bytesMax = limits.pubSubBytesMax
       const rejectionOf = ([, name, value]: Args): Refusal | undefined => {
         const { session } = login.raw!
         if (!services.host.may(session, 'publish', channelOf(name!)))

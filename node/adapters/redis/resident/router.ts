@@ -4,11 +4,10 @@
  * local replica. If the replica was out of date, the state machine stops the transaction.
  */
 
-import { featureVersions } from '../../../../wire/features.ts'
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
 import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
 import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
-import { isLongName, nameOf, nameOfKey, validNameOf } from '../../../redis-keyspace/base/names.ts'
+import { isLongName, nameOfKey, validNameOf } from '../../../redis-keyspace/base/names.ts'
 import type { KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
 import { firstVersionOf } from '../../../redis-keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
@@ -18,14 +17,13 @@ import { keysOf, MOVES } from '../permissions.ts'
 const RESIDENT_SET_BYTES_MAX = 1024
 const NO_NAMES: ReadonlySet<string> = new Set()
 
-/** Returns a key's name in the cluster, whether or not it is in memory. Throws an error reply if it is too long. */
-export function anyNameOf({ services, database }: Connection, key: Buffer): string {
-  return services.host.redis.hasResidentKeys ? nameOfKey(latin1Of(key), database) : nameOf(key, database)
+/** Returns a key's name in the cluster, whether or not it is in memory. */
+export function anyNameOf({ database }: Connection, key: Buffer): string {
+  return nameOfKey(latin1Of(key), database)
 }
 
 export function rawCommandOf({ database, version, services: { host } }: Connection, args: Args): RawCommand {
-  const otherVoters = host.publicFacts.version < featureVersions.waitInScripts ? 0 : host.cluster.otherVoters
-  return { database, isResp3: version === 3, otherVoters, args: args.map(latin1Of) }
+  return { database, isResp3: version === 3, otherVoters: host.cluster.otherVoters, args: args.map(latin1Of) }
 }
 
 export function hasOneListOrStream({ family, keys }: KeyspaceCommand): boolean {

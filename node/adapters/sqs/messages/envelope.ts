@@ -10,9 +10,6 @@ import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
 /**
  * In SNS, a message has different sequence numbers in its topic and in a queue. So the topic's number is the queue's
  * number plus this offset.
- *
- * Nodes of release 0.3.0 add no offset. The offset is only half the number of positions in one frame, so that the
- * numbers still rise in a cluster with such nodes.
  */
 const TOPIC_SEQUENCE_OFFSET = 2 ** 19
 

@@ -161,7 +161,7 @@ function messageOf(
   const attributes = matching(decoded.attributes, patterns)
   return {
     MessageId: idOf(call, queue, received, decoded),
-    ReceiptHandle: receiptHandleOf(receipt, call.host.publicFacts.version),
+    ReceiptHandle: receiptHandleOf(receipt),
     MD5OfBody: md5Of(decoded.body),
     Body: decoded.body,
     Attributes:

@@ -1,5 +1,3 @@
-/** Operations on received messages: deletions and changes of visibility. */
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { type DetachedSettlement, packSettlement, Unsettled } from '../../../../wire/model/detached.ts'
 import { batchResultOf, checkedEntries, failedEntry, outcomeOf } from '../batch.ts'
@@ -63,11 +61,10 @@ const deletions = new Merger<readonly DetachedSettlement[], Problems>(limits.nam
  * Sends settlements to the cluster, and merges concurrent deletions from a standard queue into one command. A bad
  * receipt cannot fail the other callers, since the cluster reports a result for each receipt.
  */
-function settle({ client, host }: Call, queue: string, settlements: readonly DetachedSettlement[]): Promise<Problems> {
+function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]): Promise<Problems> {
   if (settlements[0]!.action !== 'ackLate') return client.command({ type: 'settleDetached', queue, settlements })
   return deletions.add(client, queue, settlements, settlements.length, async (calls) => {
-    const all = calls[0]!.concat(...calls.slice(1))
-    const packed = host.publicFacts.version >= featureVersions.packedReceipts ? all.map(packSettlement) : all
+    const packed = calls.flat().map(packSettlement)
     const problems = await client.command({ type: 'settleDetached', queue, settlements: packed })
     let index = 0
     return calls.map((own) => own.map(() => problems[index++]))

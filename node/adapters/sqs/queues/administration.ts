@@ -1,7 +1,6 @@
 /** Operations that create, change, list and delete queues. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import { Protocol, type ProtocolDefaults } from '../../../../wire/model/protocol-defaults.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
@@ -18,7 +17,7 @@ const PAGE_MAX = 1_000
 const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
 /**
  * The `perKey` setting of a new standard queue. The high concurrency serves message groups round robin, without keeping
- * the order within a group. Since machine version 6, SQS receives behave this way without the setting. So it is only a
+ * the order within a group. SQS receives behave this way without the setting. So it is only a
  * default, which a client of another protocol may replace when it declares the queue.
  */
 const UNORDERED = { perKey: { concurrency: 1_000 } }
@@ -95,7 +94,7 @@ async function create(
  * already.
  */
 async function join(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
-  const current = call.host.publicFacts.version >= featureVersions.sharedNames ? call.view.queueInfo(name) : undefined
+  const current = call.view.queueInfo(name)
   if (current === undefined) return
   if (storedValue(current, 'CreatedTimestamp') !== undefined) {
     // A queue that SQS created has no `ttlMs` only if a client of another protocol has removed the default retention.

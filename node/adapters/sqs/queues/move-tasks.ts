@@ -25,7 +25,7 @@ const taskSchema = z.object({
   total: z.int(),
   /** The name of the destination queue. It is stored here, since the redrive forgets a destination that is deleted. */
   destination: z.string().optional(),
-  /** Whether the move task was cancelled. Since machine version 6, the cluster's redrive records this too. */
+  /** Whether the move task was cancelled. The cluster's redrive records this too. */
   isCancelled: z.literal(true).optional(),
   /**
    * Why the move task will leave messages in the source queue. It is reported as `FailureReason` when the task ends.

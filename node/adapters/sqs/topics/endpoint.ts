@@ -1,14 +1,7 @@
-/** The rules for a queue that gets the messages of a topic. */
-import { featureVersions } from '../../../../wire/features.ts'
 import { checkQueueName } from '../../../../wire/model/name-checks.ts'
 import { invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { checkPermission, isFifo } from '../queues/names.ts'
-
-/** Whether the active machine version supports suspended subscriptions, whose subscribed queue does not exist. */
-export function suspendsSubscriptions({ host }: Call): boolean {
-  return host.publicFacts.version >= featureVersions.suspendedBindings
-}
 
 export function checkEndpoint(call: Call, topic: string, queue: string): void {
   checkPermission(call, queue)

@@ -6,7 +6,6 @@
 
 import { hash } from 'node:crypto'
 import type { Packed } from '../../../../client/raw/index.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../../wire/model/destination.ts'
@@ -187,9 +186,7 @@ function messagesOf(
     size += Buffer.byteLength(destination)
     if (size > DESTINATIONS_BYTES_MAX) throw invalidParameter('The exchange of the topic has too many bindings.')
     const context = { ...origin, ...(isFifo(exchange) && { copy }), ...(redrives.length > 0 && { redrives }) }
-    // Nodes of release 0.3.0 ignore `isShared`. So it is not set until all nodes are upgraded, or the `MessageId` would
-    // depend on the node that receives the message.
-    const isShared = keys.length > 1 && call.host.publicFacts.version >= featureVersions.sharedNames
+    const isShared = keys.length > 1
     const bytes = isRaw
       ? encodeRaw(call, notification, isShared)
       : encodeEnvelope(call, notification, envelope, context, isShared)

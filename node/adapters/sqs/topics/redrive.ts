@@ -7,7 +7,7 @@ import type { Call } from '../operation.ts'
 import { checkPermission, isFifo, mayUse } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
 import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
-import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
+import { checkEndpoint } from './endpoint.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
 import { argumentsOf, deadLetterQueueIn, REDRIVE_OF, subscribersOf } from './subscribers.ts'
 
@@ -28,9 +28,6 @@ export function checkRedrivePolicy(call: Call, topic: string, queue: string, sto
  * subscription. It is idempotent, so a retry completes a failed call.
  */
 export async function updateRedriveBindings(call: Call, topic: string, queue: string): Promise<void> {
-  // Bind no dead-letter queue until the machine version supports it. A node of an older release would treat the binding
-  // as an ordinary one, and send every message of the topic to the dead-letter queue.
-  if (!suspendsSubscriptions(call)) return
   const { id } = identityOf(topic, queue)
   const wanted = () => subscribersOf(call, topic).subscriptions.get(id)?.deadLetterQueue
   for (const { to, key, arguments: values } of subscribersOf(call, topic).redriveBindings.get(queue) ?? []) {

@@ -9,7 +9,7 @@ import { retryConflicts, type Stored } from '../queues/stored.ts'
 import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { PAGE_SIZE } from './administration.ts'
 import { attributeMap, attributesIn, differenceOf, subscriptionAttributes, withAttributes } from './attributes.ts'
-import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
+import { checkEndpoint } from './endpoint.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
 import { checkRedrivePolicy, updateRedriveBindings } from './redrive.ts'
 import { argumentsOf, filterIn, type Subscription, subscribersOf } from './subscribers.ts'
@@ -72,9 +72,6 @@ function queueOf(protocol: string, endpoint: string): string {
  */
 async function bind(call: Call, topic: string, queue: string, stored: Stored, previous: Subscription | undefined) {
   checkEndpoint(call, topic, queue)
-  if (!suspendsSubscriptions(call) && call.host.publicFacts.kindOf(queue) === undefined) {
-    throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
-  }
   const most = limits.bindingArgumentCharsMax
   // The subscription is stored in the arguments of a binding. If they are too large, drop the subscriber's user name.
   if (argumentsOf(stored).length > most) stored.delete(SUBSCRIBER)

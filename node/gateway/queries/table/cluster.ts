@@ -1,7 +1,6 @@
 /** The queries with which operators inspect, back up and configure the cluster. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import type { ClusterStatus } from '../../../../wire/model/management/cluster-status.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { count, flag, readTask, sortedPaging, strict } from '../../query-fields.ts'
@@ -105,12 +104,7 @@ export const clusterQueries = {
       operation: ({ task, consistent }) =>
         task.kind === 'check' && task.deleteOrphans ? { subject: 'orphans', isFirstPart: consistent } : undefined,
     },
-    answer({ name, task }, { machine, node }) {
-      // Bucket tasks need an upgraded cluster, since a member with an older release would not understand them.
-      if (machine.version < featureVersions.bucket)
-        throw new MeshError('Unsupported', `a bucket needs machine version ${featureVersions.bucket}`)
-      return node.bucket.runTask(name, task)
-    },
+    answer: ({ name, task }, { node }) => node.bucket.runTask(name, task),
   },
   backup: {
     parse: { place: strict.place, refer: flag, acceptLoss: flag },
