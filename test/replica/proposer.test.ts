@@ -273,9 +273,9 @@ describe('the proposer', () => {
     proposer.gather(frame())
     clock.turn()
     expect(stamps()).toEqual([
-      { timeMs: 7_250, wallMs: 60_000, clockMs: 40_000 },
+      { timeMs: 7_250, wallMs: 40_000, clockMs: 40_000 },
       { timeMs: 7_250, wallMs: 61_000, clockMs: 61_000 },
-      { timeMs: 7_250, wallMs: 61_000, clockMs: 20_000 },
+      { timeMs: 7_250, wallMs: 20_000, clockMs: 20_000 },
     ])
   })
 
