@@ -192,7 +192,7 @@ it('A transaction writes a logged hash once for consecutive commands, and stops 
     ['del', key],
   ]
   const together = redis.multi([...inLog(one), ...upTo(100).map((n) => ['hset', one, `${Math.min(n, 99)}`, value])])
-  expect(repliesOf(await together.exec()).slice(2)).toEqual(upTo(100).map((n) => Number(n < 100)))
+  expect(repliesOf(await together.exec())!.slice(2)).toEqual(upTo(100).map((n) => Number(n < 100)))
   const writes = upTo(100).map((n) => ['hset', n % 2 === 0 ? one : other, `${n}`, 'y'.repeat(10_000)])
   const alternating = redis.multi([...inLog(one), ...inLog(other), ...writes])
   expect(await errorOf(alternating.exec())).toMatch(/^EXECABORT.*each change of a hash writes all/)
