@@ -7,7 +7,6 @@ export { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from './base/constant
 export { IndexSet } from './base/index-set.ts'
 export { MESSAGE_OVERHEAD_BYTES } from './base/message-usage.ts'
 export { normalizeRanges, type Range } from './base/ranges.ts'
-export { rulesOf } from './base/rules.ts'
 export {
   DECODED_SIZE_BYTES,
   decodedBytesOf,

@@ -69,3 +69,20 @@ it('each feature in the table of machine versions is used, and no other file has
   )
   expect(withOwn.map(({ path }) => path)).toEqual([])
 })
+
+it('the table of machine versions has no feature that every served cluster has', () => {
+  expect(Object.entries<number>(featureVersions).filter(([, version]) => version <= MACHINE_VERSION_MIN)).toEqual([])
+})
+
+it('no code outside the state machine and its formats knows a machine version below that of the previous release', () => {
+  const product = [...readSources().values()].filter(({ path }) => isProduct(path))
+  const isMachine = (path: string) => /^(node\/machine|node\/redis-keyspace|wire)\//.test(path)
+  // Such code names a row of `featureVersions` in place of a rule or a number.
+  const ownKnowledge =
+    /\b(FIRST_MACHINE_VERSION|rulesOf)\b|\b(machine\.version|publicFacts\.version|machineVersion) [<>=!]+ \d|\.(until|isInForce|isUsable|require)\(\s*\d/
+  const exposedRule = /return this\.#?state\.rules\.\w+\n/
+  const found = product.filter(({ path, text }) =>
+    isMachine(path) ? /\/view/.test(path) && exposedRule.test(text) : ownKnowledge.test(text),
+  )
+  expect(found.map(({ path }) => path)).toEqual([])
+})

@@ -14,8 +14,6 @@ export interface NodeResources {
   readonly diskFull?: boolean
   /** The resident memory of the member's process. */
   readonly memoryBytes?: number
-  /** True if the member's heap is above the threshold of the memory alarm, or close to it. Otherwise absent. */
-  readonly nearMemoryAlarm?: boolean
   /** The number of sessions that are attached to the member. */
   readonly sessions?: number
   /** Alerts about the member, for people to read. */

@@ -36,11 +36,3 @@ export interface MemoryShare {
   /** The estimated memory of `largest`, bytes. */
   readonly largestBytes: number
 }
-
-/** A heap that has raised the alarm keeps it raised down to this fraction of `alarmBytes`. */
-const NEAR_ALARM = 0.875
-
-/** Whether a node's heap is so full that the node raises the memory alarm, or soon would, if the cluster has one. */
-export function isNearAlarm({ liveBytes = 0, alarmBytes }: Partial<MemoryStatus> = {}): boolean {
-  return alarmBytes !== undefined && liveBytes > NEAR_ALARM * alarmBytes
-}
