@@ -65,17 +65,16 @@ export class BucketCalls {
     const acceptMissing = flag('acceptMissing', options.acceptMissing, false)
     for (let attempt = 1; ; attempt++) {
       const claimed = await this.#run({ kind: 'testAccess', url, claims: true, acceptMissing }, signal)
-      const { missing, ...claim } = (claimed ?? {}) as Partial<ClaimedBucket>
+      const { missing, ...claim } = claimed as ClaimedBucket
       const command = { type: 'setBucket', url, ...defined({ deleteAfterMs }), ...claim } as const
       try {
         await this.#session.publisher.command(command, this.#timeoutMs, undefined, signal)
       } catch (error) {
-        const isClaimOutdated =
-          claim.folder !== undefined && error instanceof MeshError && error.code === 'Precondition'
+        const isClaimOutdated = error instanceof MeshError && error.code === 'Precondition'
         if (isClaimOutdated && attempt < SET_ATTEMPTS_MAX) continue
         throw error
       }
-      if (missing !== undefined && missing.count > 0) onMissing?.(missing)
+      if (missing.count > 0) onMissing?.(missing)
       return
     }
   }

@@ -29,7 +29,7 @@ export class SessionIdentity {
 
   /** `cluster` is the label with which message ids begin. */
   attached(session: number, epoch: number, cluster: string | undefined): void {
-    // Nodes of release 0.1.0 send no cluster label, and the prefix of message ids then stays as it is.
+    // A cluster that release 0.1.0 bootstrapped has no label, and the prefix of message ids then stays as it is.
     if (session !== this.session && typeof cluster === 'string') this.idPrefix = `${cluster}-${GROUP}-`
     this.session = session
     this.epoch = epoch

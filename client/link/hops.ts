@@ -9,8 +9,8 @@ import { endOfLog, type LogPoint } from '../../wire/model/links/term-history.ts'
 import type { EndState, StoredMessage } from './link-end.ts'
 
 /**
- * Where and when a message was stored before a link copied it, and how often it had been dead-lettered. Runners of
- * release 0.4.0 write neither `place` nor `deaths`.
+ * Where and when a message was stored before a link copied it, and how often it had been dead-lettered. Copies of
+ * release 0.4.0 have neither `place` nor `deaths`.
  */
 export type Hop = readonly [
   cluster: string,

@@ -194,7 +194,7 @@ async function printConsumerGroup(
     consumers,
     lag,
     seconds: Math.floor(lagMs / 1000),
-    missed: missed ?? '-',
+    missed,
     'in flight': unsettled ?? '-',
     kind,
   }
@@ -205,12 +205,12 @@ async function printConsumerGroup(
 async function printOffsets(
   offsets: ConsumerGroupStats['offsets'],
   partitions: Partitions,
-  unread: readonly number[] = [],
+  unread: readonly number[],
 ): Promise<void> {
   await printLine('')
   const rows = offsets.map(({ partition, offset }, i) => {
-    const { first = offset, next = offset } = partitions[partition] ?? {}
-    return [partition, offset, next, offset < 0 ? '-' : (unread[i] ?? Math.max(0, next - Math.max(first, offset)))]
+    const { next = offset } = partitions[partition] ?? {}
+    return [partition, offset, next, offset < 0 ? '-' : unread[i]!]
   })
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }

@@ -139,8 +139,8 @@ export const mutations: readonly Mutation[] = [
   mutate('let maxHops filter a return', RETURNS, [CYCLES, ' && returnsTo !== hops[0]', '']),
   mutate('let a returning copy follow bindings', 'a returning copy follows no bindings', [
     'client/link/copy.ts',
-    'to.guardsCopies && returnsTo ? 1 : undefined',
-    'undefined',
+    'refills || returnsTo ? 1 : undefined',
+    'refills ? 1 : undefined',
   ]),
   mutate('pass over a gap', GAPS, [NEXT_PAGE, '    if (!value.skipsGaps) {', '    if (false) {']),
   mutate('take aborted records for a gap', GAPS, [

@@ -3,7 +3,7 @@ import { loginNameProblem } from '../../../wire/model/permissions/credentials.ts
 import { decidingPattern, isAllowed } from '../../../wire/model/permissions/decisions.ts'
 import { covers, includesPattern, overlaps, sharesNames } from '../../../wire/model/permissions/patterns.ts'
 import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
-import { hasFinePatterns, permissionProblem } from '../../../wire/model/permissions/validation.ts'
+import { permissionProblem } from '../../../wire/model/permissions/validation.ts'
 import { fc } from '../../support/property.ts'
 
 it.each([
@@ -165,9 +165,4 @@ it.each([
 
 it("a pattern for all streams does not open the store of Redis's values", () => {
   expect(isAllowed({ rights: { read: ['#stream:#'] } }, 'read stream', 'meshmq.keys')).toBe(false)
-})
-
-it('only prefixes and the lists read, write and configure need machine version 6', () => {
-  const all = [{ rights: { queues: ['a.*'], admin: true } }, { rights: { publish: ['a*'] } }, { denied: { read: [] } }]
-  expect(all.map(hasFinePatterns)).toEqual([false, true, true])
 })

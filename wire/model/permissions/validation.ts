@@ -3,7 +3,7 @@
 import { limits } from '../../limits.ts'
 import { patternProblem } from '../names.ts'
 import { isPrefix, splitKind } from './patterns.ts'
-import { isFinePermission, type Permissions, patternPermissions, plainPermissions, type UserRights } from './types.ts'
+import { isFinePermission, patternPermissions, plainPermissions } from './types.ts'
 
 /**
  * Returns why this value is invalid for the permission, or undefined if it is valid. `isFine` is false for the rules
@@ -43,14 +43,4 @@ function finePatternProblem(permission: string, pattern: string): string | undef
     return `the right '${permission}' cannot have a pattern that begins with '#${kind}:'`
   }
   return isPrefix(names) && patternProblem(names.slice(0, -1)) === undefined ? undefined : patternProblem(names)
-}
-
-/** Whether the permissions use a feature that machine version 6 introduced, such as `read` or a prefix pattern. */
-export function hasFinePatterns({
-  rights = {},
-  denied = {},
-}: { readonly [Part in keyof Permissions]?: UserRights | undefined }): boolean {
-  return [...Object.entries(rights), ...Object.entries(denied)].some(
-    ([permission, value]) => Array.isArray(value) && (isFinePermission(permission) || value.some(isPrefix)),
-  )
 }
