@@ -15,7 +15,7 @@ const RESPONSE_TIMEOUT_MS = 10_000
 
 /** The options that a cluster and its client processes need. */
 export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> & {
-  /** The nodes also listen for this protocol. Older builds lack the flags, so there is none by default. */
+  /** The nodes also listen for this protocol. Default: none. */
   readonly protocol?: Exclude<ProtocolName, 'jobs' | 'frameworks' | 'large-scripts'>
   /** Further flags of `meshmq start`. */
   readonly flags?: readonly string[]

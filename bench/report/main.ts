@@ -24,7 +24,7 @@ const STOP_MS = 60_000
 const usage = `npm run bench:report [-- [options] [-- options of npm run bench, such as --programs=DIR,…]]
   --only=kafka-lz4,sqs   measures the rows whose ids begin with one of these texts, and keeps the others' figures
   --draw                 measures nothing, and writes the tables and the chart from the stored figures
-  --builds=0.4.0=DIR,…   built checkouts of earlier releases, as further peers
+  --builds=0.7.0=DIR,…   built checkouts of releases, as further peers
   --builds-json=FILE     where the figures of those builds go, since the page does not show them
 
 Rows: ${reportRows.map(({ id }) => id).join(' ')}`
@@ -77,15 +77,11 @@ function parseBuilds(text: string): Map<string, string> {
     split(text).map((part) => {
       const [release = '', directory] = part.split('=')
       if (!/^\d+\.\d+\.\d+$/.test(release) || directory === undefined)
-        throw new Error(`--builds: '${part}' is not RELEASE=DIR, such as 0.4.0=DIR`)
+        throw new Error(`--builds: '${part}' is not RELEASE=DIR, such as 0.7.0=DIR`)
       readBuild(directory)
       return [release, directory]
     }),
   )
-}
-
-function takesPart(release: string, { since }: Command): boolean {
-  return since !== undefined && release.localeCompare(since, 'en', { numeric: true }) >= 0
 }
 
 function draw(results: Results): void {
@@ -120,7 +116,7 @@ async function main(): Promise<void> {
   for (const command of commands) {
     const rows = chosen.filter((row) => row.command === command)
     if (rows.length === 0 || stopping.signal.aborted) continue
-    const releases = [...builds.keys()].filter((release) => takesPart(release, command))
+    const releases = command.omitsBuilds ? [] : [...builds.keys()]
     const peerOf = (release: string) => `build:${builds.get(release)}`
     const peers = [...command.peers, ...releases.map(peerOf)]
     const loads = new Set(rows.flatMap(({ load }) => load ?? []))

@@ -4,8 +4,8 @@
 export interface Command {
   readonly args: string
   readonly peers: readonly string[]
-  /** The oldest release that takes part if `--builds` names a checkout of it. */
-  readonly since?: string
+  /** The checkouts of `--builds` do not take part. */
+  readonly omitsBuilds?: true
   /** The call is stopped after this time, which leaves a margin on two slow cores. */
   readonly minutesMax: number
 }
@@ -33,67 +33,60 @@ export const peerTitles: Readonly<Record<string, string>> = {
 }
 
 const QUEUES = ['nats', 'rabbitmq', 'redis']
-const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], since: '0.4.0', minutesMax: 36 }
-const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], since: '0.4.0', minutesMax: 8 }
-const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], since: '0.3.0', minutesMax: 12 }
-const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], since: '0.5.0', minutesMax: 4 }
+const kafka: Command = { args: 'kafka --size=128,1024 --run-mib=200', peers: ['kafka'], minutesMax: 36 }
+const sqs: Command = { args: 'sqs --secs=2', peers: ['elasticmq'], minutesMax: 8 }
+const redis: Command = { args: 'redis --secs=2 --warm-up=5', peers: ['redis'], minutesMax: 12 }
+const hashes: Command = { args: 'redis --secs=2', peers: ['redis'], minutesMax: 4 }
 /** V8 needs about 30,000 jobs to optimize the code that runs scripts. */
-const frameworks: Command = { args: 'frameworks --warm-up=45', peers: ['redis'], since: '0.5.0', minutesMax: 24 }
-const celery: Command = { args: 'frameworks --warm-up=10', peers: ['redis'], since: '0.5.0', minutesMax: 8 }
-/** Releases up to 0.5.0 refuse scripts of these sizes. */
-const largeScripts: Command = { args: 'large-scripts', peers: ['redis'], since: '0.6.0', minutesMax: 8 }
+const frameworks: Command = { args: 'frameworks --warm-up=45', peers: ['redis'], minutesMax: 24 }
+const celery: Command = { args: 'frameworks --warm-up=10', peers: ['redis'], minutesMax: 8 }
+const largeScripts: Command = { args: 'large-scripts', peers: ['redis'], minutesMax: 8 }
 /** The time of a start depends on the moment of the kill, so it has more runs. */
-const start: Command = { args: 'start --secs=12 --reps=5', peers: [], minutesMax: 12 }
+const start: Command = { args: 'start --secs=12 --reps=5', peers: [], omitsBuilds: true, minutesMax: 12 }
 const replay: Command = {
   args: 'replay --size=1024 --backlog=200000',
   peers: ['redis'],
-  since: '0.4.0',
   minutesMax: 10,
 }
 const memory: Command = {
   args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',
   peers: [],
+  omitsBuilds: true,
   minutesMax: 6,
 }
 const amqp: Command = {
   args: 'publish,publish-consume --amqp --ack-every=1 --reuse',
   peers: ['rabbitmq'],
-  since: '0.4.0',
   minutesMax: 12,
 }
 const throughput: Command = {
   args: 'publish,publish-consume --warm-up=1 --reuse',
   peers: QUEUES,
-  since: '0.3.0',
   minutesMax: 20,
 }
 const sizes: Command = {
   args: 'publish --size=1024,65536 --window=500 --warm-up=1 --reuse',
   peers: QUEUES,
-  since: '0.4.0',
   minutesMax: 12,
 }
 const publishers: Command = {
   args: 'publishers --warm-up=4 --slices=4',
   peers: ['nats', 'redis'],
-  since: '0.3.0',
   minutesMax: 6,
 }
 const requests: Command = {
   args: 'request-reply --warm-up=3 --slices=4 --reuse',
   peers: ['nats', 'redis'],
-  since: '0.2.0',
   minutesMax: 12,
 }
 const latency: Command = {
   args: 'publish-latency --warm-up=30 --slices=4',
   peers: QUEUES,
-  since: '0.3.0',
   minutesMax: 12,
 }
 /** Each run needs a new cluster, and RabbitMQ takes too long to start. */
-const cold: Command = { args: 'cold-publish', peers: ['nats', 'redis'], minutesMax: 6 }
-const failover: Command = { args: 'failover --after=3', peers: [], minutesMax: 6 }
+const cold: Command = { args: 'cold-publish', peers: ['nats', 'redis'], omitsBuilds: true, minutesMax: 6 }
+const failover: Command = { args: 'failover --after=3', peers: [], omitsBuilds: true, minutesMax: 6 }
 
 /** These come before the arguments of each command, which may override them. */
 export const COMMON_ARGS = '--size=128 --reps=3 --warm-up=2 --secs=3'

@@ -582,21 +582,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: false,
   },
   {
-    name: 'Redis increment without its condition',
-    rule: 'a command that has read a value writes only if the key has not changed since',
-    edits: [
-      {
-        file: 'node/adapters/redis/execution/planner.js',
-        find: 'this.require({ name, version: key.version, kinds: [key.kind] });',
-        replace: '',
-      },
-    ],
-    // From machine version 7 on, the state machine computes an increment itself.
-    finder: { workload: 'redis', nemesis: 'none', seconds: 8, seed: 1, nodeOptions: { machineVersionMax: 6 } },
-    anomalies: ['duplicated', 'halved', 'stale'],
-    quick: true,
-  },
-  {
     name: 'Redis transaction without its resident keys',
     rule: 'a transaction changes its values in memory together with its queues and streams',
     edits: [{ file: 'node/machine/redis/transactions.js', find: 'prepared?.commit?.write()', replace: 'undefined' }],

@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
-import { RELEASES } from '../../test/releases/releases.ts'
+import { NEWEST_RELEASE, PROGRAM_FILES, RELEASES } from '../../test/releases/releases.ts'
 import { buildDownloads } from './downloads.ts'
 import { addRelease, type NewRelease, prepareForUsers } from './lists.ts'
 import { ReleaseError, run } from './programs.ts'
@@ -50,6 +50,7 @@ function release([revision, version, ...others]: string[]): void {
       record(checkout!, recorded!)
       addRelease(root, described)
       cpSync(recorded!, path.join(root, 'test/releases', described.commit), { recursive: true })
+      for (const file of PROGRAM_FILES) rmSync(path.join(root, 'test/releases', NEWEST_RELEASE.release, file))
     }
     rmSync(path.join(root, downloads), { recursive: true, force: true })
     cpSync(built!, path.join(root, downloads), { recursive: true })

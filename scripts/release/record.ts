@@ -32,7 +32,7 @@ function packDeclarations(checkout: string, archive: string): void {
   run(checkout, 'tar', '-czf', archive, '-C', 'declarations', 'client', 'node', 'raft', 'wire')
 }
 
-/** Only the single modules, which are all that the tests of later releases run. */
+/** Only the single modules, which are all that the tests of the next release run. */
 function packModules(checkout: string, archive: string): void {
   mkdirSync(path.join(checkout, 'package'))
   const parts = ['package.json', 'LICENSE', 'dist']

@@ -1,4 +1,4 @@
-/** The releases whose data and programs this folder keeps, oldest first. */
+/** The releases whose data this folder keeps, oldest first. It keeps the program of the newest one only. */
 import { hasAllRuns } from '../support/property.ts'
 
 export const RELEASES = [
@@ -14,6 +14,9 @@ export const RELEASES = [
 export type Release = (typeof RELEASES)[number]
 
 export const NEWEST_RELEASE: Release = RELEASES.at(-1)!
+
+/** The files that only the newest release has. The release script deletes them when it records the next one. */
+export const PROGRAM_FILES = ['chart.tar.gz', 'declarations.tar.gz', 'package.tgz']
 
 export function releasesFrom(version: Release['version']): Release[] {
   return RELEASES.slice(RELEASES.findIndex((each) => each.version === version))

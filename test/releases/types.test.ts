@@ -1,5 +1,5 @@
 /**
- * Checks the package's declarations as a user's compiler sees them. NAME/declarations.tar.gz holds those of a
+ * Checks the package's declarations as a user's compiler sees them. declarations.tar.gz holds those of the previous
  * release: the output of `tsc -p tsconfig.build.json --emitDeclarationOnly --removeComments` for that commit.
  */
 import { spawnSync } from 'node:child_process'
@@ -9,9 +9,9 @@ import ts from 'typescript'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Declaration, readDeclarations } from '../../scripts/api-docs/declarations.ts'
 import { readText } from '../tidy/sources.ts'
-import type {} from './a87c527/program.ts'
-import type {} from './b61466cc/program.ts'
-import { newestOrAll, releasesFrom } from './releases.ts'
+import { NEWEST_RELEASE } from './releases.ts'
+import type {} from './user-queues.ts'
+import type {} from './user-streams.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 const entryPoints = {
@@ -21,15 +21,9 @@ const entryPoints = {
   'meshmq/opentelemetry': 'client/opentelemetry',
 }
 const modules = Object.keys(entryPoints)
-const releases = newestOrAll(releasesFrom('0.2.0')).map(({ release }) => release)
-/** Each program must compile against the release that it was written for, and against all later ones. */
-const programs = (['0.2.0', '0.4.0'] as const).flatMap((version) => {
-  const since = releasesFrom(version).map(({ release }) => release)
-  const againstAll = [...releases.filter((release) => since.includes(release)), 'present']
-  return againstAll.map((against) => ({ version, release: since[0]!, against }))
-})
-/** The names that a release has removed, with a step in its upgrade notes. */
-const REMOVED = ['Clock', 'Socket', 'SocketHandlers', 'OpenSocket']
+const programs = ['user-queues.ts', 'user-streams.ts'].flatMap((file) =>
+  ['previous', 'present'].map((against) => ({ file, against })),
+)
 let folder: string
 /** The declarations that the API reference lists, for each entry point. */
 let documented: Declaration[][]
@@ -64,11 +58,9 @@ beforeAll(() => {
   // Inside the repository, where the compiler finds the types of dependencies.
   mkdirSync(path.join(root, 'data'), { recursive: true })
   folder = mkdtempSync(path.join(root, 'data/types-'))
-  for (const release of releases) {
-    mkdirSync(path.join(folder, release))
-    const archive = path.join(import.meta.dirname, release, 'declarations.tar.gz')
-    expect(spawnSync('tar', ['-xzf', archive, '-C', path.join(folder, release)]).status).toBe(0)
-  }
+  mkdirSync(path.join(folder, 'previous'))
+  const archive = path.join(import.meta.dirname, NEWEST_RELEASE.release, 'declarations.tar.gz')
+  expect(spawnSync('tar', ['-xzf', archive, '-C', path.join(folder, 'previous')]).status).toBe(0)
   const build = path.join(root, 'tsconfig.build.json')
   expect(tsc('-p', build, '--emitDeclarationOnly', '--noCheck', '--outDir', 'present')).toBe('')
   documented = declarationsIn(root, '.ts')
@@ -76,17 +68,17 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-describe('a program of an earlier release', () => {
-  it.each(programs)('of $version compiles against the $against declarations', ({ release, against }) => {
-    copyFileSync(path.join(import.meta.dirname, release, 'program.ts'), path.join(folder, 'program.ts'))
+describe('a program of the previous release', () => {
+  it.each(programs)('$file compiles against the $against declarations', ({ file, against }) => {
+    copyFileSync(path.join(import.meta.dirname, file), path.join(folder, 'program.ts'))
     expect(compile('program.ts', against)).toBe('')
   })
 
-  it.each(releases)('finds every name that it could import from %s', (release) => {
-    const imports = declarationsIn(path.join(folder, release), '.d.ts').map((declarations, i) => {
-      const names = declarations
-        .filter(({ name, isExported }) => isExported && !REMOVED.includes(name))
-        .map(({ name }) => `${name} as ${name}${i}`)
+  it('finds every name that it could import, unless the changelog lists it', () => {
+    const unreleased = readText('CHANGELOG.md').split(/^## /m)[1]!
+    const isKept = ({ name, isExported }: Declaration) => isExported && !unreleased.includes(`\`${name}\``)
+    const imports = declarationsIn(path.join(folder, 'previous'), '.d.ts').map((declarations, i) => {
+      const names = declarations.filter(isKept).map(({ name }) => `${name} as ${name}${i}`)
       return `import { ${names.join(', ')} } from '${modules[i]}'`
     })
     expect(imports[0]).toContain('PublishOptions')

@@ -5,7 +5,7 @@ import { packageVersion } from '../../node/base/version.ts'
 import { featureVersions } from '../../wire/features.ts'
 import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
-import { NEWEST_RELEASE, RELEASES } from '../releases/releases.ts'
+import { NEWEST_RELEASE, PROGRAM_FILES, RELEASES } from '../releases/releases.ts'
 import { isProduct, markdownIn, readSources, readText } from './sources.ts'
 
 it('this build reports a later version than the last release', () => {
@@ -43,6 +43,15 @@ it('each release in the changelog has its data in test/releases', () => {
     entry.isDirectory(),
   )
   expect(folders.map(({ name }) => name).sort()).toEqual(RELEASES.map(({ release }) => release).sort())
+})
+
+it('only the newest release keeps its program, its chart and its declarations', () => {
+  const kept = RELEASES.flatMap(({ release }) =>
+    readdirSync(new URL(`../releases/${release}`, import.meta.url))
+      .filter((file) => /\.(tgz|tar\.gz|ts)$/.test(file))
+      .map((file) => `${release}/${file}`),
+  )
+  expect(kept.sort()).toEqual(PROGRAM_FILES.map((file) => `${NEWEST_RELEASE.release}/${file}`))
 })
 
 it('the manual has the machine version of each release, and of this build', () => {

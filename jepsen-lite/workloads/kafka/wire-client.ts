@@ -49,7 +49,7 @@ export function encodeRequest<Name extends ApiName>(
   return out.written
 }
 
-/** The request versions that have neither topic ids nor KIP-890, and that release 0.3.0 offers too. */
+/** The request versions that have neither topic ids nor KIP-890. */
 const CLASSIC_VERSIONS: Partial<Record<ApiName, number>> = { Fetch: 12, Produce: 9, EndTxn: 3, TxnOffsetCommit: 3 }
 
 export class WireClient {

@@ -1,7 +1,6 @@
 /**
- * A TypeScript program that was written against release 0.4.0. It is only type-checked, against that release and
- * against the present source (test/releases/types.test.ts). It uses the calls that came with that release, and builds
- * their results as a unit test would.
+ * A user's TypeScript program. It is only type-checked, against the previous release and against the present source
+ * (test/releases/types.test.ts). It builds the results of its calls as a unit test would.
  */
 import {
   type BucketCheck,

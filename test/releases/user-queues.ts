@@ -1,6 +1,6 @@
 /**
- * A TypeScript program that was written against release 0.2.0. It is only type-checked, against that release and
- * against the present source (test/releases/types.test.ts). It leans on the types that have become stricter since.
+ * A user's TypeScript program. It is only type-checked, against the previous release and against the present source
+ * (test/releases/types.test.ts). It leans on the types of messages, topics and handlers.
  */
 import {
   type Client,
