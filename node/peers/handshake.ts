@@ -211,8 +211,8 @@ function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
   }
   if (allowed < MACHINE_VERSION_MIN) {
     throw new Error(
-      `remove the option machineVersionMax, and finalize the upgrade to ${PREVIOUS_RELEASE}: node '${peer.node}' is held ` +
-        `back at machine version ${allowed}, and node '${own.node}' of ${RELEASE} needs ${MACHINE_VERSION_MIN}`,
+      `remove the option machineVersionMax, and finalize the upgrade to ${PREVIOUS_RELEASE}: node '${peer.node}' ` +
+        `is held back at machine version ${allowed}, and node '${own.node}' of ${RELEASE} needs ${MACHINE_VERSION_MIN}`,
     )
   }
   for (const [{ machine }, other] of [
