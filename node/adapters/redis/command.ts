@@ -79,7 +79,7 @@ export interface QueuedCommands {
   readonly requests: Request[]
   /** The size of the commands in a frame. */
   bytes: number
-  /** Counted by `partCountOf`. */
+  /** A command such as DEL counts once for each key (request-parts.ts). */
   commandCount: number
   argumentCount: number
   /** The estimated heap of the commands while they are queued, and at the peak of their EXEC. */
@@ -87,11 +87,6 @@ export interface QueuedCommands {
   peakBytes: number
   /** True if a command was rejected while it was being queued after MULTI, so that EXEC fails. */
   isAborted: boolean
-}
-
-/** In a transaction, a command such as DEL runs key by key, and each key counts as a command. */
-export function partCountOf({ command, args }: Request): number {
-  return (command as PlannedCommand | undefined)?.combine ? args.length - 1 : 1
 }
 
 export interface Request {

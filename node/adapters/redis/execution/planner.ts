@@ -40,6 +40,7 @@ import type {
   Request,
   UnpredictedList,
 } from '../command.ts'
+import { partsOf } from '../request-parts.ts'
 import { clientReply, planResident } from '../resident/commands.ts'
 import { CARRIED_BYTES_MAX, type Conversions } from '../resident/conversions.ts'
 import { Router, rawCommandOf } from '../resident/router.ts'
@@ -180,7 +181,7 @@ export class Planner implements Plan {
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
-    await runInTimeSlices(systemClock, this.router.prepare(this.#requests, partsOf))
+    await runInTimeSlices(systemClock, this.router.prepare(this.#requests))
     for (const slice = new TimeSlice(systemClock); this.#next < this.#requests.length; ) {
       if (slice.isOver) await slice.next(systemClock)
       const { args } = this.#requests[this.#next]!
@@ -426,13 +427,6 @@ export class Planner implements Plan {
   get writes(): boolean {
     return this.hasRawWrites || this.steps.some(({ operations }) => !operations.every(isRead))
   }
-}
-
-function partsOf(request: Request): readonly Request[] {
-  const { command, args } = request
-  return (command as PlannedCommand).combine
-    ? args.slice(1).map((key) => ({ ...request, args: [args[0]!, key] }))
-    : [request]
 }
 
 function unpredicted(name: string, { operations, messages }: Step): UnpredictedList {

@@ -12,6 +12,7 @@ import type { KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
 import { firstVersionOf } from '../../../redis-keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { keysOf, MOVES } from '../permissions.ts'
+import { partsOf } from '../request-parts.ts'
 
 /** The largest string that SET keeps in memory. A larger string is stored only in the log. */
 const RESIDENT_SET_BYTES_MAX = 1024
@@ -59,10 +60,7 @@ export class Router {
   }
 
   /** Scans all requests of an EXEC before planning, so that all commands on a key agree on whether it is in memory. */
-  *prepare(
-    requests: readonly Request[],
-    partsOf: (request: Request) => readonly Request[],
-  ): Generator<undefined, void> {
+  *prepare(requests: readonly Request[]): Generator<undefined, void> {
     const forced = new Set(this.#forced)
     for (const { command, args } of requests) {
       const { isResidentOnly, resident } = command as PlannedCommand
