@@ -52,7 +52,8 @@ describe('meshmq cert', () => {
       expect.stringContaining(`--tls-client-ca ${path.join(folder, 'client-ca.pem')}`),
     ])
     const billing = certificate('billing')
-    expect(billing).toMatchObject({
+    const { subject, subjectAltName, keyUsage } = billing
+    expect({ subject, subjectAltName, keyUsage }).toEqual({
       subject: 'CN=billing',
       subjectAltName: 'URI:spiffe://acme.example/billing, email:ops@acme.example, DNS:b.example',
       keyUsage: ['1.3.6.1.5.5.7.3.2'],

@@ -182,5 +182,6 @@ it("A page of another origin cannot use the proxy's token", async () => {
     origin: 'https://other.example',
     headers: { cookie: proxy.cookie },
   })
-  expect(`${await once(socket, 'error')}`).toContain('403')
+  const outcome = await once(socket, 'open').then(() => 'opened', String)
+  expect(outcome).toContain('403')
 })
