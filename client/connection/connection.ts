@@ -8,6 +8,7 @@
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import {
+  clockInHeartbeat,
   decodeSessionFrame,
   encodeSessionFrame,
   type Fault,
@@ -66,6 +67,8 @@ export interface ConnectionCallbacks {
   renewLogin(token: string): Promise<{ readonly expiresInMs?: number }>
   /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
+  /** Called with the cluster's time from each welcome and heartbeat. */
+  clockRead(clockMs: number | undefined): void
   /**
    * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away
    * from. An error thrown here ends the socket, not the client.
@@ -276,7 +279,7 @@ export class Connection {
     try {
       switch (frame[0]) {
         case FrameKind.heartbeat:
-          return
+          return this.#callbacks.clockRead(clockInHeartbeat(frame))
         case FrameKind.fault:
           return this.#fault(decodeSessionFrame(frame) as Fault)
         case FrameKind.welcome: {
@@ -308,6 +311,7 @@ export class Connection {
       return this.#fault({ code: 'UnsupportedVersion', message })
     }
     this.#cancelTimer()
+    this.#callbacks.clockRead(welcome.clockMs)
     this.#callbacks.attached(welcome)
     this.#state = 'attached'
     this.#everAttached = true

@@ -1,4 +1,5 @@
 /** The ids of the client's current session and attachment, as the node's last welcome frame gave them. */
+import { ClusterTime } from './cluster-time.ts'
 
 /** The id of the cluster's only Raft group. It is part of log frames, message ids and confirms. */
 export const GROUP = 0
@@ -22,6 +23,8 @@ export class SessionIdentity {
    * during a session, so a redelivered message keeps its id, whichever node delivers it.
    */
   idPrefix = `${GROUP}-`
+
+  readonly clusterTime = new ClusterTime()
 
   messageId(sequence: number, session = this.session): string {
     return `${this.idPrefix}${session}-${sequence}`

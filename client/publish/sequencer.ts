@@ -1,7 +1,8 @@
 /**
  * Assigns sequences to publishes and control commands in the order of the calls, and keeps each frame until all its
  * outcomes are known. A sent item keeps its sequence, by which the cluster deduplicates it. It is resent unchanged on
- * each new attachment until it has an outcome, even after its call has timed out (TRAPS.md, no. 48).
+ * each new attachment until it has an outcome, even after its call has timed out (TRAPS.md, no. 48). A deletion carries
+ * its deadline, so the cluster refuses it then (wire/frames/deletions.ts).
  *
  * Invariants:
  * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
@@ -19,6 +20,7 @@ import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { restampLogFrame } from '../../wire/frame.ts'
 import { type ControlCommand, encodeControlFrame } from '../../wire/frames/control.ts'
+import { needsDeadline } from '../../wire/frames/deletions.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import { limits, outcomeFlow } from '../../wire/limits.ts'
@@ -232,14 +234,14 @@ export class Sequencer {
     }
     if (this.#resend) {
       this.#resend = false
-      for (const { bytes } of this.#frames) send(restampLogFrame(bytes, this.#identity.epoch, this.reportSeen()))
+      for (const frame of this.#frames) send(this.#repeatOf(frame))
     }
     while (this.#inFlight < this.#window && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) {
       const item = this.#unsent.first
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
       else if (item.builder !== undefined) this.#sendFrame(this.#transactionFrame(item, item.builder), send)
-      else if (item.command !== undefined) this.#sendFrame(this.#controlFrame(item.command), send)
+      else if (item.command !== undefined) this.#sendFrame(this.#controlFrame(item), send)
       else this.#sendFrame(this.#publishFrame(isCopied), send)
     }
   }
@@ -349,7 +351,18 @@ export class Sequencer {
   #sendAlone(frame: SentFrame, send: (frame: Uint8Array) => void): void {
     if (frame === this.#probe) return
     this.#probe = frame
-    send(restampLogFrame(frame.bytes, this.#identity.epoch, this.reportSeen()))
+    send(this.#repeatOf(frame))
+  }
+
+  /** The deadline of a deletion is renewed, since its call may have been aborted meanwhile. */
+  #repeatOf({ bytes, isControl, first, items }: SentFrame): Uint8Array {
+    if (isControl && needsDeadline(items[0]!.command!)) return this.#encodeCommand(items[0]!, first)
+    return restampLogFrame(bytes, this.#identity.epoch, this.reportSeen())
+  }
+
+  #encodeCommand({ command, deadlineMs, isOver }: Outgoing, sequence: number): Uint8Array {
+    if (!needsDeadline(command!)) return encodeControlFrame(this.#stamp(sequence), command!)
+    return encodeControlFrame(this.#stamp(sequence), command!, isOver ? 0 : this.#identity.clusterTime.at(deadlineMs))
   }
 
   /**
@@ -411,9 +424,9 @@ export class Sequencer {
     return { first, items: item.parts!, bytes, isControl: false, isTransaction: true, completed: 0 }
   }
 
-  #controlFrame(command: ControlCommand): SentFrame {
+  #controlFrame(item: Outgoing): SentFrame {
     const first = this.#lastSequence + 1
-    const bytes = encodeControlFrame(this.#stamp(first), command)
+    const bytes = this.#encodeCommand(item, first)
     return { first, items: [this.#unsent.shift()!], bytes, isControl: true, completed: 0 }
   }
 

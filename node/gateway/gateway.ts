@@ -433,6 +433,7 @@ export class Gateway implements ClientEffects {
         heartbeatMs: config.clientHeartbeatMs,
         ...(cluster === undefined ? {} : { cluster }),
         machineVersion: machine.version,
+        clockMs: replica.wallNow(),
         ...(ticket === undefined ? {} : { ticket }),
         ...(expiresInMs === undefined ? {} : { expiresInMs }),
       }),
@@ -520,7 +521,8 @@ export class Gateway implements ClientEffects {
   }
 
   sendHeartbeats(): void {
-    for (const session of this.#sessions.values()) session.heartbeat()
+    const clockMs = this.#options.replica.wallNow()
+    for (const session of this.#sessions.values()) session.heartbeat(clockMs)
   }
 
   #heartbeat(): void {

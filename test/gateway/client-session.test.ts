@@ -66,10 +66,10 @@ describe('a client that does not read', () => {
     const socket = new FakeSocket()
     const session = sessionOn(socket, {}, { bufferBytesMax: 1_000 })
     socket.bufferedBytes = 4_000
-    session.heartbeat()
+    session.heartbeat(0)
     expect(socket.failures).toEqual([])
-    expect(socket.bufferedBytes).toBe(4_001)
-    session.heartbeat()
+    expect(socket.bufferedBytes).toBe(4_009)
+    session.heartbeat(0)
     expect(socket.failures).toMatchObject([{ code: 'Overloaded' }])
   })
 

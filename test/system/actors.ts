@@ -24,6 +24,8 @@ export interface ActorContext {
   readonly wallMs: () => number
   /** Returns true if all nodes run the newest machine version. An actor asks before it uses a feature of that version. */
   readonly isUpgraded: () => boolean
+  /** False if wall clocks may jump in this run. */
+  readonly areClocksRight: boolean
   /** While true, publishers publish and requesters send requests. */
   isBusy: boolean
   /** While true, consumers neither nack nor reject, and ack each message after `holdMs`. */

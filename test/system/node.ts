@@ -340,6 +340,7 @@ export class SimulatedNode {
     const { program } = state.installation
     const { bucket, heap } = this
     const wallNow = () => Math.floor(EPOCH_MS + this.#world.scheduler.now() + this.#wallOffsetMs)
+    state.host.wallNow = wallNow
     const storage = await this.disk.open({
       program,
       clock,

@@ -182,6 +182,7 @@ class Run {
       servers: ids,
       ledger: this.#ledger,
       pending: this.#pending,
+      areClocksRight,
       isUpgraded: () => this.#nodes.every(({ machineVersion }) => machineVersion === MACHINE_VERSION),
       isBusy: true,
       isCalm: false,

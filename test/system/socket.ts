@@ -28,6 +28,8 @@ export interface Host {
   readonly clock: NodeClock
   /** The program of a node; undefined for a client. */
   readonly installation?: Installation
+  /** The wall clock of a node. */
+  wallNow?: () => number
   alive: boolean
 }
 
@@ -85,6 +87,11 @@ export class SimulatedSocket implements PeerSocket {
   private constructor(network: Wires, host: Host) {
     this.#network = network
     this.host = host
+  }
+
+  get clockOffsetMs(): number | undefined {
+    const { wallNow } = this.peer.host
+    return wallNow && wallNow() - this.host.clock.now()
   }
 
   get open(): boolean {

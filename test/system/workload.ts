@@ -17,6 +17,7 @@ import { SimulatedClient } from './client.ts'
 import { Consumer, ExclusiveSubscriber, QueueConsumer, Receiver } from './consumers.ts'
 import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
+import { Purger } from './purger.ts'
 
 type CreateActor = (process: SimulatedClient, random: Random) => Actor
 
@@ -165,6 +166,7 @@ export class Workload {
     add('r', work.requesters > 0 ? 2 : 0, (process, random) => new Responder(process, shared, random))
     add('s', work.requesters, (process, random) => new Requester(process, shared, random))
     add('admin', work.admins, (process, random) => new Administrator(process, shared, random))
+    add('purger', shared.areClocksRight ? work.admins : 0, (process, random) => new Purger(process, shared, random))
     add('tuner', work.hasTuner ? 1 : 0, (process, random) => new Tuner(process, shared, random))
     add('limiter', shared.features.hasLimits ? 1 : 0, (process, random) => new Limiter(process, shared, random))
     for (const queue of shared.ledger.queues) {

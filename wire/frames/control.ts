@@ -549,8 +549,10 @@ export function isRemoval(type: string): boolean {
 export function encodeControlFrame(
   stamp: { group: number; session: number; epoch: number; sequence: number; seen: number },
   command: ControlCommand,
+  deadlineMs?: number,
 ): Uint8Array {
-  return encodeCommandFrame({ kind: FrameKind.control, ...stamp, count: 1, tableBytes: 0 }, command)
+  const fields = deadlineMs === undefined ? command : { ...command, deadlineMs }
+  return encodeCommandFrame({ kind: FrameKind.control, ...stamp, count: 1, tableBytes: 0 }, fields)
 }
 
 /** Encodes a log frame with one command of a client or of a node (node/machine/entry/node-command.ts). */

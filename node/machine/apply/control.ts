@@ -62,6 +62,9 @@ function applyCommand(context: ApplyContext, session: Session, fields: Fields): 
   const { state } = context
   const command = commandOf(state, fields.type)
   if (command === undefined) return invalid('no such command')
+  const { deadlineMs } = fields
+  if (state.rules.refusesLateCommands && typeof deadlineMs === 'number' && state.clockMs > deadlineMs)
+    return { code: 'Timeout', message: 'the command has reached the cluster after its deadline' }
   if (state.memory.isRaised && !command.passesAlarm(state, fields)) return state.memory.rejection
   return applyIfAllowed(command, context, session, fields)
 }

@@ -451,6 +451,8 @@ const firstVersions = {
   acceptsPackedDeletions: 9,
   /** Streams in memory have consumer groups, and a conversion moves the Redis groups of a stream with it. */
   hasResidentGroups: 9,
+  /** A command may have `deadlineMs`, and is refused if the cluster's clock has passed that time. */
+  refusesLateCommands: 10,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -898,7 +898,13 @@ export class Model extends ModelState {
       return
     }
     session.lastSequence = sequence
-    const result = refusesCommand(this, session, command) ? alarmRejection(this) : applyCommand(this, session, command)
+    const { deadlineMs = Infinity } = command as { deadlineMs?: number }
+    const result =
+      this.machineVersion >= 10 && deadlineMs < this.clockMs
+        ? ({ code: 'Timeout', message: 'the command has reached the cluster after its deadline' } as const)
+        : refusesCommand(this, session, command)
+          ? alarmRejection(this)
+          : applyCommand(this, session, command)
     for (const queue of [...this.queues]) endDeniedReads(this, queue)
     if (result === undefined) this.expected.push({ type: 'outcome', to, outcome: { sequence } })
     else this.keep(session, to, { sequence, ...result })

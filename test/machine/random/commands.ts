@@ -1,6 +1,7 @@
 /** The commands of clients in random logs: a row for each, which draws its fields. */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { needsDeadline } from '../../../wire/frames/deletions.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import { isFull } from '../model/capacity.ts'
@@ -274,5 +275,7 @@ export function drawCommand(draw: Draw): ControlCommand {
   let type = random.rowOf(commandRows, weights)
   while (model.machineVersion < 4 && !OF_VERSION_3.includes(type) && random.chance(0.9))
     type = random.rowOf(commandRows, weights)
-  return withoutUndefined({ type, ...commandRows[type](draw) })
+  const command: ControlCommand = withoutUndefined({ type, ...commandRows[type](draw) })
+  const hasDeadline = needsDeadline(command) && random.chance(0.3)
+  return { ...command, ...(hasDeadline && { deadlineMs: model.clockMs + random.oneOf(-1, 0, 100, 60_000, 60_000) }) }
 }

@@ -3,6 +3,7 @@ import { Violation } from '../../simulation/violation.ts'
 import { spareQueues, TICKS } from '../actors.ts'
 import { REDRIVEN } from '../operators.ts'
 import { isMeshError } from '../program.ts'
+import { PURGED } from '../purger.ts'
 import { anyFollower, type CheckContext, cutOff, type FinalCheck } from './context.ts'
 
 /**
@@ -40,7 +41,9 @@ function attachedSessions({ leader, nodes }: CheckContext): number[] {
 /** The queues that no client has declared as durable. */
 function exclusiveQueues({ leader, shared }: CheckContext): readonly string[] {
   const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, TICKS, 'meshmq.dead-letters']
-  return (leader()?.replica.machine.queues.names() ?? []).filter((name) => !durable.includes(name))
+  return (leader()?.replica.machine.queues.names() ?? []).filter(
+    (name) => !durable.includes(name) && !name.startsWith(PURGED),
+  )
 }
 
 async function handOver({ leader, run }: CheckContext): Promise<void> {
