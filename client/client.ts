@@ -168,7 +168,7 @@ export class Client implements AsyncDisposable {
    * the message on disk. From then on each of these queues delivers it at least once.
    *
    * The body arrives as the value that was published: objects, arrays, dates, bytes, typed arrays, Map, Set, errors and
-   * more. A BigInt that a number can hold exactly arrives as a number (`5n` as 5). If the topic's schema is
+   * more. If the topic's schema is
    * asynchronous, later messages with the same `key` wait while this one is validated. Others may overtake it.
    *
    * You need not await this call before `close`, which waits for it. But an unhandled rejection ends a Node process, as
@@ -195,11 +195,11 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Publishes messages in their order. Resolves with one result for each: its id, or the error with which `publish`
-   * would have failed. A batch is not atomic: if one message fails, the others are still stored.
+   * Publishes messages in their order. Resolves with one id for each. If any message fails, it rejects with
+   * `BatchError`, which has the results of all. A batch is not atomic, so the others are still stored.
    *
    * A batch that is larger than the client's buffer waits for space, so leave the messages unchanged until the call
-   * resolves. Rejects only with `Validation`, for arguments that are not a batch, and with `Closed`.
+   * ends.
    */
   publishBatch<const Topics extends readonly (string | Topic)[]>(
     messages: { readonly [Place in keyof Topics]: BatchMessage<Topics[Place]> },

@@ -142,7 +142,13 @@ export {
   RetryAfterError,
 } from './message/settlement.ts'
 export { type BodyFor, type Exactly, type Topic, topic } from './message/topic.ts'
-export type { BatchMessage, BatchResult, PublishBatchOptions, SendBatchMessage } from './publish/batch.ts'
+export {
+  BatchError,
+  type BatchMessage,
+  type BatchResult,
+  type PublishBatchOptions,
+  type SendBatchMessage,
+} from './publish/batch.ts'
 export type { AppendAck, PubAck } from './publish/pending-items.ts'
 export type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 export type { AppendOptions, MessageOptions, PublishOptions } from './publish/publish-options.ts'

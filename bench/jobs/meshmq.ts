@@ -18,10 +18,7 @@ export async function openQueue({ address, name, keepsResults, onHandled }: JobQ
   )
   const add = async (bodies: readonly JobBody[]): Promise<string[]> => {
     const results = await queue.sendBatch(bodies.map((body) => ({ body })))
-    return results.map((result) => {
-      if (result.error !== undefined) throw result.error
-      return result.id
-    })
+    return results.map(({ id }) => id!)
   }
   const jobOf = (body: JobBody) => ({ queue: name, body })
   return {

@@ -11,6 +11,7 @@ import { plainPermissions } from '../../wire/model/permissions/types.ts'
 import { amqpDefaultsOf, type DefaultName, Protocol } from '../../wire/model/protocol-defaults.ts'
 import { type Fields, isSame, keyOf, type Row, rowsOf } from './definition-rows.ts'
 import type { ClusterDefinitions, DefinitionChange, DefinitionKind, Definitions, FieldChange } from './definitions.ts'
+import { type Importer, spareLogin } from './spared-login.ts'
 import { specificityOf, uncoveredLimits } from './uncovered-limits.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
@@ -48,16 +49,26 @@ const SECRETS = /^(password$|scram$|tokens\.)/
 /** Pruning leaves credentials, and what adapters store when they create a queue or stream. */
 const NEVER_PRUNED = /^(password$|scram$|tokens\.|accessKeys\.|owner$|config$|amqp$|settings\.amqp$)/
 
-/** `user` is the user who imports. It is never pruned, and neither is the last admin. */
+/** Pruning spares the importer's login, and the last admin. */
 export function planImport(
-  wanted: Definitions,
+  given: Definitions,
   cluster: ClusterDefinitions,
   prune: readonly string[],
-  user: string,
+  importer: Importer,
 ): Plan {
+  const { user } = importer
+  const own = cluster.definitions.users?.find((each) => each.user === user)
+  const isPruned = own !== undefined && prune.some((pattern) => covers(pattern, user))
+  const [wanted, kept] = isPruned ? spareLogin(given, own, importer) : [given, []]
   const planner = new Planner(wanted, cluster, prune, user)
   const admin = planner.lostAdmin()
-  return (admin === undefined ? planner : new Planner(wanted, cluster, prune, user, admin)).plan()
+  const plan = (admin === undefined ? planner : new Planner(wanted, cluster, prune, user, admin)).plan()
+  const changes = [...plan.changes, ...kept]
+  const warnings = [...plan.warnings]
+  if (kept.length > 0) warnings.push(`the user '${user}' keeps its present login and admin, since it imports`)
+  if (admin !== undefined && prune.some((pattern) => covers(pattern, admin)))
+    changes.push({ action: 'keep', kind: 'user', name: admin, fields: [] })
+  return { ...plan, changes, warnings }
 }
 
 class Planner {
@@ -200,10 +211,8 @@ class Planner {
     }
     if (row.removal === undefined && kind !== 'exchange') return false
     if (!this.#prune.some((pattern) => covers(pattern, name))) return false
-    if (kind === 'user' && (name === this.#user || name === this.#lastAdmin)) {
-      this.#warnings.add(
-        `the user '${name}' is not pruned, since it ${name === this.#user ? 'imports' : 'is the last admin'}`,
-      )
+    if (kind === 'user' && name === this.#lastAdmin) {
+      this.#warnings.add(`the user '${name}' is not pruned, since it is the last admin`)
       return false
     }
     if (kind === 'queue' && (this.#cluster.lists.has(name) || this.#before.get(keyOf(row))?.fields.durable === false))

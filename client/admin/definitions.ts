@@ -187,8 +187,8 @@ export type DefinitionKind =
 
 /** One object, binding or trust rule that an import creates, changes or removes. */
 export interface DefinitionChange {
-  /** What happens to it. */
-  readonly action: 'create' | 'change' | 'remove'
+  /** What happens to it. `keep`: the definitions lack it, but pruning it would lock out the importer or the last admin. */
+  readonly action: 'create' | 'change' | 'remove' | 'keep'
   /** What it is. */
   readonly kind: DefinitionKind
   /** Its full name. A binding has that of its destination, and a trust rule that of its user. */

@@ -106,7 +106,7 @@ async function prepare(
   }
   const cluster = isExact || onPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
   const begun = await dryRunQuery({ consistent: true }).catch(optionalUnless(isDryRun || isExact))
-  const plan = cluster && planImport(given, cluster, prune, begun?.user ?? '')
+  const plan = cluster && planImport(given, cluster, prune, begun ?? { user: '' })
   if (plan !== undefined) {
     const { changes, problems, warnings } = plan
     if (isExact && problems.length > 0)

@@ -26,8 +26,8 @@ export interface Message<T = unknown> {
   /** The AMQP exchange that the message was published to, with `topic` as its routing key. Otherwise undefined. */
   readonly exchange: string | undefined
   /**
-   * The value that was published. Bytes with a `contentType` of JSON, text or MessagePack arrive decoded. A BigInt that
-   * a number can hold exactly arrives as a number (`5n` as 5). Byte arrays in the body are views of `raw`.
+   * The value that was published. Bytes with a `contentType` of JSON, text or MessagePack arrive decoded.
+   * Byte arrays in the body are views of `raw`.
    *
    * Reading it throws `Protocol` if the body cannot be decoded, and `Validation` if it does not match the schema.
    * Subscriptions never deliver such a message; `receive` and `peek` do.

@@ -1,5 +1,6 @@
 /** Publishes many messages with one call. A batch waits while the client's buffer is full. */
 import { MeshError } from '../../wire/errors.ts'
+import { shareClass } from '../../wire/shared-class.ts'
 import { positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { type BodyFor, partsOf, type Topic } from '../message/topic.ts'
@@ -26,6 +27,26 @@ export type BatchResult =
   | (PubAck & { readonly error?: undefined })
   | { readonly id?: undefined; readonly error: MeshError }
 
+/**
+ * The error of a batch in which at least one message has failed. Its `code` is that of the first failure. Its `outcome`
+ * is `not-applied` only if no message was stored, so otherwise repeat only the messages that have failed.
+ */
+export class BatchError extends MeshError {
+  /** One result for each message of the batch, in order. */
+  declare readonly results: readonly BatchResult[]
+
+  constructor(results: readonly BatchResult[]) {
+    const errors = results.flatMap(({ error }) => error ?? [])
+    const cause = errors[0]!
+    const message = `${errors.length} of ${results.length} messages have failed; the first: ${cause.message}`
+    const isNoneStored = results.every(({ error }) => error?.outcome === 'not-applied')
+    super(cause.code, message, { cause, outcome: isNoneStored ? 'not-applied' : 'unknown' })
+    // It is not enumerable, so that a logged error does not list a million results.
+    Object.defineProperty(this, 'results', { value: results })
+  }
+}
+shareClass(BatchError, 'BatchError')
+
 /** Options of `client.publishBatch` and `queue.sendBatch`. */
 export interface PublishBatchOptions {
   /**
@@ -46,8 +67,8 @@ const SEND_FIELDS: readonly (keyof SendBatchMessage)[] = ['body', ...MESSAGE_OPT
 const PUBLISH_FIELDS: readonly (keyof BatchMessage)[] = ['topic', ...SEND_FIELDS]
 
 /**
- * Publishes each message to its topic, or sends all to `queue`. Rejects only with Validation, if the arguments are not
- * a batch.
+ * Publishes each message to its topic, or sends all to `queue`. Rejects with BatchError if a message fails, and with
+ * Validation if the arguments are not a batch.
  */
 export async function publishBatch(
   publisher: Publisher,
@@ -68,7 +89,9 @@ export async function publishBatch(
     // After one wait for buffer space has failed, the remaining messages fail with the same error.
     results.push(problem === undefined ? publishOne(publisher, message, queue, timeoutMs, signal) : { error: problem })
   }
-  return Promise.all(results)
+  const all = await Promise.all(results)
+  if (all.some(({ error }) => error !== undefined)) throw new BatchError(all)
+  return all
 }
 
 async function publishOne(

@@ -174,8 +174,8 @@ export class Queue<
   }
 
   /**
-   * Sends messages to this queue in their order: `sendBatch([{ body }, { body, delayMs }])`. Resolves with one result
-   * for each: its id, or the error with which `send` would have failed. Everything else is as in `client.publishBatch`.
+   * Sends messages to this queue in their order: `sendBatch([{ body }, { body, delayMs }])`. Resolves with one id for
+   * each, and rejects with `BatchError` if any message fails. Everything else is as in `client.publishBatch`.
    */
   sendBatch(messages: readonly SendBatchMessage<Given>[], options?: PublishBatchOptions): Promise<BatchResult[]> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())

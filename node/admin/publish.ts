@@ -9,7 +9,7 @@
  *
  * | Content-Type | Body of the message |
  * |---|---|
- * | `application/json`, `…+json` | the value |
+ * | `application/json`, `…+json` | the value, or bytes with the content type if parsing would lose digits |
  * | `text/…`, and the default type of `curl -d` | a string |
  * | any other, or none | bytes, with the content type |
  *
@@ -20,6 +20,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
+import { mayLoseDigits } from '../../wire/values/json-digits.ts'
 import { JsonEncoder } from '../../wire/values/json-encoder.ts'
 import type { User } from '../auth/access.ts'
 import { systemClock } from '../base/clock.ts'
@@ -127,7 +128,8 @@ async function readContent(headers: IncomingMessage['headers'], bytes: Buffer): 
   const [media = ''] = type.toLowerCase().split(';', 1)
   const isJson = /^application\/(?:[^/]+\+)?json$/.test(media.trim())
   const isText = /^text\/|^application\/x-www-form-urlencoded$/.test(media.trim())
-  if (!isJson && !isText) return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+  const unchanged = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+  if (!isJson && !isText) return unchanged
   const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(type)?.[1] ?? 'utf-8'
   if (!/^(?:utf-?8|us-ascii)$/i.test(charset))
     throw new MeshError('Validation', `the text must be UTF-8, not ${charset}`)
@@ -135,7 +137,8 @@ async function readContent(headers: IncomingMessage['headers'], bytes: Buffer): 
   if (text === undefined) throw new MeshError('Validation', 'the text is not valid UTF-8')
   if (!isJson) return text
   try {
-    return text.length <= PARSED_CHARS_MAX ? JSON.parse(text) : await encodeInSteps(text)
+    const value: unknown = text.length <= PARSED_CHARS_MAX ? JSON.parse(text) : await encodeInSteps(text)
+    return mayLoseDigits(text) ? unchanged : value
   } catch (error) {
     if (error instanceof MeshError) throw error
     throw new MeshError('Validation', `the body is not valid JSON: ${(error as Error).message}`)

@@ -9,7 +9,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { type AccessKey, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
+import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
 import { isAllowed, missingToPublish, type Need, type StreamNames } from '../../wire/model/permissions/decisions.ts'
 import { refusalText } from '../../wire/model/permissions/refusals.ts'
 import type { Permissions } from '../../wire/model/permissions/types.ts'
@@ -214,7 +214,7 @@ export class Access {
     const reject = (detail: string) => {
       this.#failed++
       const reason = { identity: describeIdentity(identity), detail }
-      this.#failureLog?.add(loggedName(named), address || undefined, kind, reason)
+      this.#failureLog?.add(this.#loggedName(named), address || undefined, kind, reason)
       return new MeshError('Unauthorized', detail)
     }
     const deadlineMs = deadlineOf(identity)
@@ -282,12 +282,12 @@ export class Access {
     const detail = why ?? this.#options.issuers?.whyUnknown((password ?? token ?? '').trim())
     const reason = detail === undefined ? {} : { detail: truncate(detail, REASON_CHARS_MAX) }
     if (password !== undefined || (user !== undefined && token === undefined)) {
-      this.#failureLog?.add(loggedName(user), address || undefined, 'password', reason)
+      this.#failureLog?.add(this.#loggedName(user), address || undefined, 'password', reason)
       return new MeshError('Unauthorized', 'the user or the password is not accepted')
     }
     // A login without credentials is not logged, since browsers first connect that way to find out whether any are
     // needed.
-    if (token !== undefined) this.#failureLog?.add(loggedName(user), address || undefined, 'token', reason)
+    if (token !== undefined) this.#failureLog?.add(this.#loggedName(user), address || undefined, 'token', reason)
     const problem =
       token === undefined ? 'the cluster needs a token, or a user and a password' : 'the token is not accepted'
     return new MeshError('Unauthorized', problem)
@@ -317,7 +317,7 @@ export class Access {
   /** Counts and logs a request with an unknown access key or a wrong signature. */
   rejectAccessKey(user: string, address: string | undefined): void {
     this.#failed++
-    this.#failureLog?.add(loggedName(user), address || undefined, 'accessKey')
+    this.#failureLog?.add(this.#loggedName(user), address || undefined, 'accessKey')
   }
 
   /**
@@ -396,6 +396,11 @@ export class Access {
     return kind === 'user' && this.#users.get(name)?.password === proof ? this.#signature(name, proof) : undefined
   }
 
+  /** Only the name of an existing user is logged, since people type their tokens and passwords into that field. */
+  #loggedName(user: string | undefined): string {
+    return user !== undefined && this.#users.get(user) !== undefined ? user : 'unknown'
+  }
+
   #withTicket(name: string, ticket: string | undefined): User | undefined {
     const proof = this.#users.get(name)?.password
     if (ticket === undefined || !proof) return undefined
@@ -430,9 +435,4 @@ export class Access {
 /** The fields of an audit line that say who acted. */
 export function actorOf({ name, kind, identity }: User): Pick<AuditEntry, 'by' | 'identity'> {
   return { by: name || kind, ...(identity && { identity: describeIdentity(identity) }) }
-}
-
-/** A caller may claim any string as its name, so an invalid name is logged as `unknown`. */
-function loggedName(user: string | undefined): string {
-  return user !== undefined && loginNameProblem('user', user) === undefined ? user : 'unknown'
 }

@@ -12,7 +12,7 @@ const samples = (): [unknown, unknown?][] => [
   [{ nested: [new Map([['a', Uint8Array.of(1)]])] }, { nested: [new Map([['a', Buffer.of(1)]])] }],
   [[new Float64Array([1.5]), new Int8Array([-1]), new DataView(new ArrayBuffer(2)), new ArrayBuffer(3)]],
   [['text', '\ud800', true, null, undefined, -0, Number.NaN, 2n ** 70n]],
-  [5n, 5],
+  [5n],
   [[new Date(5), /a/g, new Set([1]), new Map([[{ key: 1 }, 2]])]],
   [new TypeError('wrong', { cause: Buffer.of(1) })],
   [new URL('ws://host/'), 'ws://host/'],

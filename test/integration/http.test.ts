@@ -109,6 +109,19 @@ it('a message that is posted reaches subscribers like any other', async () => {
   await client.close()
 })
 
+it('posted JSON keeps the digits of a 64-bit id, and is still validated', async () => {
+  const client = await mesh.node('n1').connect()
+  const messages = client.subscribe('digits')
+  await messages.ready
+  const request = { path: '/publish/digits', method: 'POST', headers: { 'Content-Type': 'application/json' } }
+  const body = '{"id":1790123456789012345}'
+  expect((await send({ ...request, body: body.slice(0, -1) })).status).toBe(400)
+  await send({ ...request, body })
+  const { value: message } = await messages.next()
+  expect([Buffer.from(message.raw).toString(), message.body]).toEqual([body, JSON.parse(body)])
+  await client.close()
+})
+
 it('a web page of another origin cannot post a message', async () => {
   const headers = { Origin: 'https://elsewhere.example' }
   expect((await send({ path: '/publish/posted.order', method: 'POST', headers, body: 'x' })).status).toBe(403)

@@ -123,8 +123,19 @@ describe('pruning', () => {
     await client.queue('meshmq.own').declare()
     await client.queue('old').declare()
     const diff = await admin.diffDefinitions({}, { prune: ['#'] })
-    expect(summaryOf(diff)).toEqual(['remove queue old'])
-    expect(diff.warnings).toEqual(["the user 'deployer' is not pruned, since it imports"])
+    expect(summaryOf(diff)).toEqual(['change user deployer', 'remove queue old', 'keep user deployer'])
+    expect(diff.warnings).toEqual(["the user 'deployer' keeps its present login and admin, since it imports"])
+  })
+
+  it('leaves the user who imports only admin and the present login, and shows that as a difference', async () => {
+    await admin.setUser('deployer', {
+      tokens: { other: 'another token of the deployer' },
+      trust: { 'corp:sub=bob': true },
+    })
+    const onPlan = (plan: DefinitionsDiff) => expect(summaryOf(plan)).toContain('keep user deployer')
+    await admin.importDefinitions({}, { prune: ['#'], onPlan })
+    const [user] = (await admin.exportDefinitions()).users!
+    expect([user!.rights, Object.keys(user!.tokens!), user!.trust ?? []]).toEqual([{ admin: true }, ['main'], []])
   })
 
   it('removes a chain of dead-letter queues, and a stream after its group', async () => {

@@ -1,6 +1,7 @@
 /**
  * Batches, handler timeouts, typed transactions and replies, and backoff: real clients on a node with a virtual clock.
  */
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import {
@@ -12,6 +13,7 @@ import {
   topic,
 } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
+import { failedBatch } from '../support/batch-results.ts'
 
 let mesh: TestMesh
 let client: Client
@@ -31,16 +33,18 @@ const never = () => new Promise(() => {})
 describe('sendBatch', () => {
   it('stores the valid messages in order, each with its options, and reports the others', async () => {
     const jobs = client.queue('q', Job)
-    const results = await jobs.sendBatch([
-      { body: { n: 1 }, dedupId: 'a' },
-      { body: { n: 'two' } as never },
-      { body: { n: 3 }, dedupId: 'a' },
-      { body: { n: 4 }, topic: 'elsewhere' } as never,
-      null as never,
-      { body: { n: 6 }, delayMs: 1_000 },
-      { body: { n: 7 } },
-      { body: { n: 8 }, priority: 9 },
-    ])
+    const results = await failedBatch(
+      jobs.sendBatch([
+        { body: { n: 1 }, dedupId: 'a' },
+        { body: { n: 'two' } as never },
+        { body: { n: 3 }, dedupId: 'a' },
+        { body: { n: 4 }, topic: 'elsewhere' } as never,
+        null as never,
+        { body: { n: 6 }, delayMs: 1_000 },
+        { body: { n: 7 } },
+        { body: { n: 8 }, priority: 9 },
+      ]),
+    )
     expect(results.map(({ error }) => error?.message)).toEqual([
       undefined,
       expect.stringMatching(/^the message to the queue 'q' does not fit its schema: body.n/),
@@ -59,9 +63,12 @@ describe('sendBatch', () => {
   it("waits for space in the client's buffer, and reports a full or missing queue for each message", async () => {
     const small = await mesh.connect({ maxBufferedBytes: 2_000 })
     await small.queue('q').declare({ maxLength: 40, overflow: 'reject' })
-    const results = await small.queue('q').sendBatch(Array.from({ length: 42 }, (_, body) => ({ body })))
+    const results = await failedBatch(small.queue('q').sendBatch(Array.from({ length: 42 }, (_, body) => ({ body }))))
     expect(results.map(({ error }) => error?.code)).toEqual([...Array(40).fill(undefined), 'QueueFull', 'QueueFull'])
-    expect(await small.queue('none').sendBatch([{ body: 1 }])).toMatchObject([{ error: { code: 'NotFound' } }])
+    await expect(small.queue('none').sendBatch([{ body: 1 }])).rejects.toMatchObject({
+      code: 'NotFound',
+      outcome: 'not-applied',
+    })
   })
 })
 

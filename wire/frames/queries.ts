@@ -310,6 +310,11 @@ export interface UserInfo {
 export interface DryRunResult {
   /** The name of the client's user; empty if it has none. */
   readonly user: string
+  /**
+   * The credentials that keep the client logged in, as an export has them: trust rules, the hash of a password or token,
+   * or an access key's id. Only an admin gets them, in the answer that begins the dry run.
+   */
+  readonly logins?: readonly string[]
   /** The first command that the cluster would reject, by its position in the query. */
   readonly refused?: { readonly position: number; readonly code: ErrorCode; readonly message: string }
 }

@@ -3,6 +3,7 @@
  * the dashboard, the CLI and the metrics know of job frameworks. It only reads, and the state machine never uses it, so
  * a wrong guess harms only a page. Nothing is unpickled or instantiated.
  */
+import { parseKeepingDigits, restoreDigits } from '../values/json-digits.ts'
 import { truncate } from '../values/truncate.ts'
 import { phpPropertiesText } from './php.ts'
 
@@ -29,7 +30,6 @@ const LARAVEL_PROPERTIES =
   /^(?:job|connection|queue|messageGroup|deduplicator|delay|afterCommit|middleware|chained|chain(?:Connection|Queue|CatchCallbacks))$/
 
 /** The closing quote is optional. Otherwise a string that was cut short is scanned again from each escaped quote. */
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"?|[\d.eE+-]+/gs
 
 const decoder = new TextDecoder()
 
@@ -120,19 +120,14 @@ function fieldsOf(body: unknown): Fields | undefined {
 function jsonOf(body: unknown): unknown {
   const text = body instanceof Uint8Array ? decoder.decode(body) : body
   if (typeof text !== 'string') return text
-  if (/^[[{]/.test(text)) return parseJson(text)
+  if (/^[[{]/.test(text)) return parseKeepingDigits(text)
   const binary = atob(text)
-  return parseJson(decoder.decode(new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at))))
-}
-
-/** `JSON.parse` would round long integers, such as 64-bit ids. They become marked strings, which `jsonText` restores. */
-function parseJson(text: string): unknown {
-  const mark = (token: string) => (/^-?\d{16,}$/.test(token) ? `"\\u0000${token}"` : token)
-  return JSON.parse(/\d{16}/.test(text) ? text.replace(STRING_OR_NUMBER, mark) : text)
+  return parseKeepingDigits(decoder.decode(new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at))))
 }
 
 function jsonText(value: unknown): string | undefined {
-  return JSON.stringify(value)?.replace(/"\\u0000(-?\d{16,})"/g, '$1')
+  const json: string | undefined = JSON.stringify(value)
+  return json && restoreDigits(json)
 }
 
 function isFields(value: unknown): value is Fields {

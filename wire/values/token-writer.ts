@@ -94,13 +94,6 @@ export class TokenWriter {
     }
   }
 
-  int64(value: bigint): void {
-    this.#reserve()
-    this.#bytes[this.#at++] = 0xd3
-    this.#view.setBigInt64(this.#at, value)
-    this.#at += 8
-  }
-
   /**
    * Writes a string. A lone surrogate is written like any other character of three bytes. That is not valid UTF-8, but
    * the surrogate is preserved.

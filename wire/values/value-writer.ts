@@ -205,9 +205,8 @@ export class ValueWriter {
     this.#depth--
   }
 
-  /** A safe integer is written as a 64-bit integer, which the reader returns as a number. */
+  /** Even a small one is written as an extension, since the reader returns MessagePack's integers as numbers. */
   #bigint(value: bigint): void {
-    if (value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER) return this.#tokens.int64(value)
     const bytes = bytesOfBigint(value)
     this.#tokens.extension(Extension.bigint, bytes[0]!, bytes.subarray(1))
   }

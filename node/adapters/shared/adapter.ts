@@ -46,6 +46,8 @@ export interface Adapter<Options extends AdapterOptions = AdapterOptions> {
   readonly addressFlags?: Readonly<Record<string, string>>
   /** Likewise for the fields that are lists of names. */
   readonly listFlags?: Readonly<Record<string, string>>
+  /** Likewise for the fields that are booleans. */
+  readonly switchFlags?: Readonly<Record<string, string>>
   /** Imports the adapter's code. Called only on a node that has the adapter's option. */
   load(): Promise<{ createHandler(host: AdapterHost<Options>): ProtocolHandler }>
 }

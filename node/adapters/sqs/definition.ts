@@ -3,6 +3,8 @@
 import type { Adapter } from '../shared/adapter.ts'
 import type { SqsOptions } from './options.ts'
 
+const checkBoolean = (value: unknown) => (typeof value === 'boolean' ? undefined : 'must be true or false')
+
 export const sqs: Adapter<SqsOptions> = {
   protocol: 'SQS',
   clients: 'SQS and SNS clients',
@@ -13,7 +15,9 @@ export const sqs: Adapter<SqsOptions> = {
       typeof value === 'string' && /^https?:\/\/[^/?#\s]+$/.test(value)
         ? undefined
         : 'must be http://host:port or https://host:port, without a path',
-    signEnvelopes: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),
+    signEnvelopes: checkBoolean,
+    encryptedVolumes: checkBoolean,
   },
+  switchFlags: { encryptedVolumes: "the nodes' volumes are encrypted: accept SQS's attributes for encryption" },
   load: () => import('./adapter.ts'),
 }

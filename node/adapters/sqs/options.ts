@@ -13,4 +13,9 @@ export interface SqsOptions extends AdapterOptions {
    * Default: true.
    */
   readonly signEnvelopes?: boolean | undefined
+  /**
+   * States that the volumes of all nodes are encrypted. Only then may queues and topics have the attributes for
+   * encryption, since meshmq encrypts nothing itself. Default: false.
+   */
+  readonly encryptedVolumes?: boolean | undefined
 }

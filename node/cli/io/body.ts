@@ -4,7 +4,7 @@
  *     an argument                 is a string
  *     input that is valid UTF-8   is a string; --bytes makes it bytes
  *     any other input             is bytes, unchanged: an image, an archive, text in another code page or in UTF-16
- *     anything with --json-body   is the parsed JSON value
+ *     anything with --json-body   is the parsed JSON value, or its text with a content type if parsing would lose digits
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -13,8 +13,9 @@ import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
+import { JSON_TYPE, mayLoseDigits, roundedInteger } from '../../../wire/values/json-digits.ts'
 import { decodeText, expandHome, withFileName } from '../../base/text-file.ts'
-import { printHint, printNote } from './output.ts'
+import { printHint } from './output.ts'
 
 export interface BodyOptions {
   readonly file?: string
@@ -24,6 +25,7 @@ export interface BodyOptions {
 
 export interface Content {
   readonly body: unknown
+  readonly contentType?: string
   /** Approximate encoded size of the body, bytes. */
   readonly size: number
 }
@@ -62,7 +64,7 @@ export async function readContent(argument: string | undefined, options: BodyOpt
   }
   if (argument === undefined) return undefined
   if (options.bytes) throw new MeshError('Validation', '--bytes is for standard input (-) and --file')
-  if (options.jsonBody) return { body: parseJson(argument, 'the body'), size: argument.length }
+  if (options.jsonBody) return { ...jsonContent(argument, 'the body'), size: argument.length }
   if (looksLikeJson(argument)) printHint('the body is sent as text; with -j (--json-body) consumers get it as JSON')
   return { body: argument, size: argument.length }
 }
@@ -76,7 +78,7 @@ export function openInput(file: string | undefined): Input {
 
 export function decodeContent(bytes: Buffer, source: string, { jsonBody, bytes: asBytes }: BodyOptions): Content {
   const size = bytes.length
-  if (jsonBody) return { body: parseJson(decodeText(bytes, source), source), size }
+  if (jsonBody) return { ...jsonContent(decodeText(bytes, source), source), size }
   return { body: asBytes || !isUtf8(bytes) ? bytes : bytes.toString('utf8'), size }
 }
 
@@ -95,27 +97,22 @@ export function tooLarge(source: string): MeshError {
   return new MeshError('PayloadTooLarge', `${source} holds more than ${limits.messageBytesMax} bytes`)
 }
 
-function parseJson(text: string, source: string): unknown {
+function jsonContent(text: string, source: string): Omit<Content, 'size'> {
   let value: unknown
   try {
     value = JSON.parse(text)
   } catch (cause) {
     throw new MeshError('Validation', `${source} is not valid JSON: ${(cause as Error).message}`, { cause })
   }
-  const rounded = roundedNumber(text)
-  if (rounded !== undefined) {
-    printNote(`${source}: the number ${rounded} arrives rounded, as ${Number(rounded)}; in quotes it keeps all digits`)
-  }
-  return value
+  return mayLoseDigits(text) ? { body: Buffer.from(text), contentType: JSON_TYPE } : { body: value }
 }
 
-/** Returns the first integer in the JSON text that JSON.parse would round, since numbers have only about 16 digits. */
-function roundedNumber(json: string): string | undefined {
-  // The pattern matches string literals as whole tokens, so that digits inside strings are not taken for numbers.
-  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)) {
-    if (/^-?\d{16,300}$/.test(token) && BigInt(Number(token)) !== BigInt(token)) return token
-  }
-  return undefined
+/** For calls that take no content type. Throws MeshError Validation if an integer would change. */
+export function exactValueOf({ body, contentType }: Content): unknown {
+  if (contentType === undefined) return body
+  const rounded = roundedInteger(String(body))
+  if (rounded === undefined) return JSON.parse(String(body))
+  throw new MeshError('Validation', `the number ${rounded.slice(0, 40)} would be rounded; write it in quotes`)
 }
 
 /** Accepts only objects and arrays. Other JSON, such as `42` or `true`, is too often meant as text. */

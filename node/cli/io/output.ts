@@ -5,6 +5,7 @@
  * output fails, `printLine` rejects, the command ends gracefully, and program.ts reports the cause. A reader that closes
  * the pipe (`meshmq sub … | head -1`) is a normal end and not an error.
  */
+import { restoreDigits } from '../../../wire/values/json-digits.ts'
 import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
 import { type Rows, tableLines, terminalTable } from './table.ts'
 import { escapeControls } from './terminal-text.ts'
@@ -99,7 +100,7 @@ export function example(line: string, more = ''): string {
 }
 
 export function printJson(value: unknown): Promise<void> {
-  return printLine(JSON.stringify(value, jsonReplacer))
+  return printLine(jsonOf(value))
 }
 
 /** Prints a table. On a terminal long cells are shortened, except in the columns whose headers are in `whole`. */
@@ -113,5 +114,9 @@ export async function printTable(headers: readonly string[], rows: Rows, whole?:
 }
 
 export function formatBody(body: unknown): string {
-  return typeof body === 'string' ? body : (JSON.stringify(body, jsonReplacer) ?? 'undefined')
+  return typeof body === 'string' ? body : jsonOf(body)
+}
+
+function jsonOf(value: unknown): string {
+  return restoreDigits(JSON.stringify(value, jsonReplacer) ?? 'undefined')
 }

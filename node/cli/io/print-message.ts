@@ -9,6 +9,7 @@ import { isUtf8 } from 'node:buffer'
 import { type Command, Option } from 'commander'
 import type { Message, StoredMessage, StreamMessage } from '../../../client/index.ts'
 import { type Task, type TaskMessage, taskOf, taskText } from '../../../wire/frameworks/task.ts'
+import { mayLoseDigits, parseKeepingDigits } from '../../../wire/values/json-digits.ts'
 import { isJson } from './body.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
 import { escapeControls } from './terminal-text.ts'
@@ -137,10 +138,16 @@ export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | '
   return printBytes(body instanceof Uint8Array ? body : formatBody(body))
 }
 
-/** Returns the body, or its raw bytes if it cannot be decoded (bad JSON), so that operators can inspect the message. */
-export function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
+/**
+ * Returns the body for printing, with all digits of its numbers. If it cannot be decoded (bad JSON), returns its raw
+ * bytes, so that operators can inspect the message.
+ */
+export function bodyOf(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): unknown {
   try {
-    return message.body
+    const { body, contentType = '', raw } = message
+    const isJsonType = /^application\/[^;]*json/i.test(contentType) && !(body instanceof Uint8Array)
+    const json = isJsonType ? new TextDecoder().decode(raw) : ''
+    return typeof body !== 'string' && mayLoseDigits(json) ? parseKeepingDigits(json) : body
   } catch {
     return message.raw
   }

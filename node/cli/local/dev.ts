@@ -99,7 +99,9 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
     const origins = (options.origin ?? []).flatMap((origin) => ['--origin', origin])
     const tls = Object.entries(certificate ?? {}).flatMap(([part, file]) => [`--tls-${part}`, file])
     const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${kebabCase(name)}`, `127.0.0.1:${first + i}`])
-    const more = [...origins, ...tls, ...secret, ...listeners, '--log-level', options.logLevel]
+    // Programs that were written for Amazon ask for encryption, and must run unchanged in development.
+    const sqs = adapterPorts.has('sqs') ? ['--sqs-encrypted-volumes'] : []
+    const more = [...origins, ...tls, ...secret, ...listeners, ...sqs, '--log-level', options.logLevel]
     return new NodeProcess(id, ['start', '--id', id, ...location, '--cluster', cluster, ...more])
   })
   printHint(`starting ${nodes === 1 ? 'one node' : `${nodes} nodes`}, data in ${data}`)

@@ -80,8 +80,8 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
       localBytes: options.bucketLocalBytes,
     }),
   }
-  for (const [name, { addressFlags, listFlags }] of Object.entries(adapters)) {
-    const flags = Object.keys({ ...addressFlags, ...listFlags }).map((field) => [
+  for (const [name, { addressFlags, listFlags, switchFlags }] of Object.entries(adapters)) {
+    const flags = Object.keys({ ...addressFlags, ...listFlags, ...switchFlags }).map((field) => [
       field,
       `${name}${field[0]!.toUpperCase()}${field.slice(1)}`,
     ])

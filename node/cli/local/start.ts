@@ -47,10 +47,13 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
       'balancers that send a PROXY header; comma-separated or repeated',
       collectList,
     )
-  for (const [name, { clients, protocol, addressFlags = {}, listFlags = {} }] of Object.entries(adapters)) {
+  for (const [name, { clients, protocol, addressFlags = {}, listFlags = {}, switchFlags = {} }] of Object.entries(
+    adapters,
+  )) {
     const flag = `--${kebabCase(name)}`
     command.option(`${flag} <host:port>`, `where the node listens for ${clients} (${protocol})`)
     for (const [field, help] of Object.entries(addressFlags)) command.option(`${flag}-${field} <host:port>`, help)
+    for (const [field, help] of Object.entries(switchFlags)) command.option(`${flag}-${kebabCase(field)}`, help)
     for (const [field, help] of Object.entries(listFlags)) {
       command.option(`${flag}-${field} <name>`, `${help}; comma-separated or repeated`, collectList)
     }

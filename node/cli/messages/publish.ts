@@ -213,7 +213,7 @@ function emptyContent({ jsonBody }: PublishCommandOptions): Content {
 async function publishMany(
   client: Client,
   to: Destination,
-  { body, size }: Content,
+  { body, contentType, size }: Content,
   options: PublishCommandOptions,
 ): Promise<Published> {
   const { count } = options
@@ -221,7 +221,7 @@ async function publishMany(
   let last: Confirmation | undefined
   let published = 0
   const publish = async (number: number) => {
-    const confirmation = await to(client, body, publishOptions(options))
+    const confirmation = await to(client, body, { ...publishOptions(options), contentType })
     if (!confirmation.duplicate) published++
     if (number === count) last = confirmation
   }
@@ -255,9 +255,9 @@ async function publishEach(
   const unconfirmed = new ConcurrencyLimit(UNCONFIRMED_BYTES_MAX)
   let published = 0
   let last: Confirmation | undefined
-  const publish = async (body: unknown) => {
+  const publish = async ({ body, contentType }: Content) => {
     try {
-      last = await to(client, body, publishOptions(options))
+      last = await to(client, body, { ...publishOptions(options), contentType })
       published += 1
     } catch (error) {
       // A publish has failed. Close the input to end the read loop now, since the next line may take long to arrive.
@@ -270,8 +270,8 @@ async function publishEach(
     for await (const line of readLines(input)) {
       number += 1
       if (options.jsonBody && line.toString('latin1').trim() === '') continue
-      const { body, size } = decodeContent(line, `${input.name}, line ${number}`, options)
-      await unconfirmed.add(publish(body), size + MESSAGE_BYTES)
+      const content = decodeContent(line, `${input.name}, line ${number}`, options)
+      await unconfirmed.add(publish(content), content.size + MESSAGE_BYTES)
     }
     await unconfirmed.settled()
   } catch (error) {

@@ -3,10 +3,10 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
-import { aboutBodies, addBodyOptions, type BodyOptions, readContent } from '../io/body.ts'
+import { aboutBodies, addBodyOptions, type BodyOptions, type Content, readContent } from '../io/body.ts'
 import { outputFailed, printHint, printJson, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
-import { describeBody, describeDetails } from '../io/print-message.ts'
+import { bodyOf, describeBody, describeDetails } from '../io/print-message.ts'
 
 interface ReplyCommandOptions extends SessionOptions, BodyOptions {
   readonly echo?: boolean
@@ -37,26 +37,28 @@ The command prints each request. Ctrl-C ends it.`,
     if ((argument === undefined && options.file === undefined) === (options.echo !== true)) {
       throw new MeshError('Validation', 'reply takes either a body or --echo')
     }
-    const answer = await readContent(argument, options)
-    await withStoppableClient(options, (client, stop) => answerRequests(client, pattern, answer?.body, options, stop))
+    const content = await readContent(argument, options)
+    await withStoppableClient(options, (client, stop) => answerRequests(client, pattern, content, options, stop))
   })
 }
 
 async function answerRequests(
   client: Client,
   pattern: string,
-  answer: unknown,
+  content: Content | undefined,
   options: ReplyCommandOptions,
   stop: AbortSignal,
 ): Promise<void> {
   const { count = Number.POSITIVE_INFINITY } = options
+  const { reply } = await import('../../../client/index.ts')
   let answered = 0
   let finish = () => {}
   const enough = new Promise<void>((resolve) => {
     finish = resolve
   })
   await client.respond(pattern, async (request) => {
-    const { topic, headers, body } = request
+    const { topic, headers, contentType, raw } = request
+    const body = bodyOf(request)
     // A request is answered even if printing it fails. The failure aborts `outputFailed`, which ends the command.
     const printed = options.json
       ? printJson({ topic, headers, body })
@@ -64,7 +66,8 @@ async function answerRequests(
     await printed.catch(() => {})
     answered += 1
     if (answered >= count) finish()
-    return options.echo === true ? body : answer
+    if (content !== undefined) return reply(content.body, { contentType: content.contentType })
+    return contentType === undefined ? request.body : reply(raw, { contentType })
   })
   printHint(`answering requests to '${pattern}'; Ctrl-C ends it`)
   await Promise.race([enough, aborted(stop), aborted(outputFailed)])

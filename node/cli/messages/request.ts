@@ -5,7 +5,7 @@ import { aboutBodies, addBodyOptions, type BodyOptions, readContent } from '../i
 import { parseDuration } from '../io/duration.ts'
 import { formatBody, hintWhile, printJson, printLine } from '../io/output.ts'
 import { collectHeader } from '../io/parse.ts'
-import { describeDetails, printRaw } from '../io/print-message.ts'
+import { bodyOf, describeDetails, printRaw } from '../io/print-message.ts'
 
 interface RequestCommandOptions extends SessionOptions, BodyOptions {
   readonly timeout: number
@@ -42,13 +42,17 @@ ${aboutBodies}
 If the topic has no responder, the command fails at once with NoResponders.`,
   )
   command.action(async (topic: string, argument: string | undefined, options: RequestCommandOptions) => {
-    const { body } = (await readContent(argument, options)) ?? { body: '' }
+    const { body, contentType } = (await readContent(argument, options)) ?? { body: '' }
     await withClient(options, async (client) => {
-      const replying = client.request(topic, body, { timeoutMs: options.timeout, headers: options.header ?? {} })
+      const replying = client.request(topic, body, {
+        timeoutMs: options.timeout,
+        headers: options.header ?? {},
+        contentType,
+      })
       const reply = await hintWhile(`waiting up to ${options.timeout / 1_000} s for a reply to '${topic}'`, replying)
-      if (options.json) await printJson({ headers: reply.headers, body: reply.body })
+      if (options.json) await printJson({ headers: reply.headers, body: bodyOf(reply) })
       else if (options.raw) await printRaw(reply)
-      else await printLine(formatBody(reply.body) + describeDetails(reply.headers))
+      else await printLine(formatBody(bodyOf(reply)) + describeDetails(reply.headers))
     })
   })
 }

@@ -110,7 +110,7 @@ async function diffFile(file: string, options: ImportOptions): Promise<void> {
   })
 }
 
-const marks = { create: '+', change: '~', remove: '-' }
+const marks = { create: '+', change: '~', remove: '-', keep: '!' }
 
 function changeLines({ changes }: DefinitionsDiff): string[] {
   const shown = (value: unknown) => (value === null ? '(none)' : JSON.stringify(value))
@@ -118,7 +118,7 @@ function changeLines({ changes }: DefinitionsDiff): string[] {
     .flatMap(({ action, kind, name, fields }) => [
       `${marks[action]} ${kind} ${name}`,
       ...fields.map(({ field, old, new: now }) => {
-        const values = { create: [now], change: [old, now], remove: [old] }[action]
+        const values = { create: [now], change: [old, now], remove: [old], keep: [old] }[action]
         return `    ${field}: ${values.map(shown).join(' -> ')}`
       }),
     ])

@@ -109,9 +109,9 @@ async function addSchedule(id: string, argument: string | undefined, options: Ad
   if (content === undefined && options.jsonBody) {
     throw new MeshError('Validation', '--json-body needs a body: JSON has no empty value')
   }
-  const { body } = content ?? { body: '' }
+  const { body, contentType } = content ?? { body: '' }
   const schedule = await withClient(options, async (client) => {
-    await client.schedule(id, rule, { topic, queue, body, missed, headers, priority, ttlMs })
+    await client.schedule(id, rule, { topic, queue, body, contentType, missed, headers, priority, ttlMs })
     return await client.getSchedule(id)
   })
   if (schedule === undefined) throw notFound(id)

@@ -6,7 +6,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
-import { addBodyOptions, type BodyOptions, readContent } from '../io/body.ts'
+import { addBodyOptions, type BodyOptions, exactValueOf, readContent } from '../io/body.ts'
 import { confirm } from '../io/confirm.ts'
 import { parseDuration } from '../io/duration.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
@@ -105,7 +105,7 @@ async function setValue(name: string, key: string, value: string | undefined, op
   const content = await readContent(value, options)
   if (content === undefined) throw new MeshError('Validation', 'give a value, - for standard input, or --file')
   const given = { ttlMs: options.ttl, ifRevision: options.ifAbsent ? null : options.ifRevision }
-  const result = await withStore(name, options, (store) => store.set(key, content.body, given))
+  const result = await withStore(name, options, (store) => store.set(key, exactValueOf(content), given))
   if (options.json) await printJson(result)
 }
 

@@ -53,7 +53,10 @@ export class DryRuns {
     if (commands === undefined) {
       this.#end(session)
       if (offset === undefined) await this.#begin(session, machine)
-      return { user }
+      const { identity, proof = '' } = session.user
+      const rules =
+        identity && machine.users.trusting(identity).flatMap((each) => (each.user === user ? each.rule : []))
+      return { user, ...(session.may('admin') && { logins: rules ?? [proof] }) }
     }
     const run = this.#open.get(session)
     if (run?.copy === undefined || run.count !== offset) throw displaced()

@@ -78,10 +78,23 @@ describe('a topic', () => {
     await sdk.admin.setLimit('partitions', null)
   })
 
+  it('refuses a min.insync.replicas above the majority, and any replication factor is free', async () => {
+    const [client, topic] = [await wireClientOf(mesh()), newName()]
+    const majority = 1 + Math.floor((await client.call('Metadata', { topics: [] })).brokers.length / 2)
+    const create = async (value: number) => {
+      const configs = [{ name: 'min.insync.replicas', value: `${value}` }]
+      const topics = [{ name: topic, numPartitions: 1, replicationFactor: 5, assignments: [], configs }]
+      return (await client.call('CreateTopics', { topics, timeoutMs: 10_000 })).topics[0]!.errorCode
+    }
+    expect([await create(majority + 1), await create(majority)]).toEqual([Code.invalidConfig, 0])
+    expect(await change(client, topic, 'min.insync.replicas', `${majority + 1}`)).toBe(Code.invalidConfig)
+    expect(await configsOf(client, topic)).toEqual({ 'min.insync.replicas': `${majority}` })
+  })
+
   it('keeps its configs, and shows the retention that the SDK has set', async () => {
     const [client, topic] = [await wireClientOf(mesh()), newName()]
     const stream = (await mesh().client('n1')).stream(topic)
-    await client.createTopic(topic, 1, { 'retention.ms': '-1', 'min.insync.replicas': '2' })
+    await client.createTopic(topic, 1, { 'retention.ms': '-1', 'min.insync.replicas': '1' })
     expect(await change(client, topic, 'retention.bytes', '5000')).toBe(0)
     expect((await stream.stats()).retention).toEqual({ bytes: 5_000 })
     await stream.setRetention({ ageMs: DAY_MS, count: 7 })

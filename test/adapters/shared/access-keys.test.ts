@@ -166,9 +166,10 @@ describe("an adapter's client for an access key", () => {
 })
 
 it('a login that an adapter rejects is counted and logged', async () => {
-  const { node, host, lines } = await start()
+  const { node, host, admin, lines } = await start()
+  await admin.setUser('ann', { rights: { admin: true }, tokens: { main: 'the token of the user ann' } })
   host.rejectLogin('ann', '127.0.0.1')
-  host.rejectLogin('no\nname', undefined)
+  host.rejectLogin('a-token-in-place-of-a-name', undefined)
   const login = { message: 'audit', action: 'login', subject: 'accessKey', result: 'Unauthorized' }
   expect(lines.slice(-2)).toMatchObject([
     { ...login, by: 'ann', from: '127.0.0.1' },

@@ -12,7 +12,7 @@ const bodyOf = (value: unknown) => encodeMessage([value, padding], undefined).su
 
 it('a large body becomes the same JSON as a decoded one', () => {
   const scalars = [fc.double(), fc.integer(), fc.boolean(), fc.string({ unit: 'binary' }), fc.string(), fc.uint8Array()]
-  const values = [...scalars, fc.constantFrom(null, '\ud800', 5n, -1, 200, -200, 70_000, 'ü'.repeat(200))]
+  const values = [...scalars, fc.constantFrom(null, '\ud800', -1, 200, -200, 70_000, 'ü'.repeat(200))]
   const key = fc.string({ unit: 'binary' }).filter((name) => name !== '__proto__')
   const property = fc.property(fc.anything({ key, values }), (value) => {
     const body = bodyOf(value)

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { endpointOf, errorOf, FIFO, newQueue, sqsAt, useCluster } from './cluster.ts'
 
-const mesh = useCluster()
+const mesh = useCluster(1, { sqs: { listen: '127.0.0.1:0', encryptedVolumes: true } })
 const newSqs = () => sqsAt(endpointOf(mesh()))
 
 it('Attributes count toward the size of a batch', async () => {

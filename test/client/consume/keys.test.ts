@@ -41,7 +41,7 @@ describe('a key and a priority', () => {
     const error = { code: 'Validation', message: expect.stringContaining(reason) }
     await expect(client.publish('a', 0, options)).rejects.toMatchObject(error)
     await expect(client.queue('jobs').send(0, options)).rejects.toMatchObject(error)
-    expect(await client.publishBatch([{ topic: 'a', body: 0, ...options }])).toMatchObject([{ error }])
+    await expect(client.publishBatch([{ topic: 'a', body: 0, ...options }])).rejects.toMatchObject(error)
   })
 
   it('reach the handler with the fencing token, and have defaults', async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { topic } from '../../../client/index.ts'
+import { failedBatch } from '../../support/batch-results.ts'
 import { connected, watched } from '../support/scene.ts'
 
 const messages = (count: number) => Array.from({ length: count }, (_, i) => ({ topic: 'a.b', body: i }))
@@ -19,10 +20,12 @@ describe('a batch', () => {
       { topic: 'a', body: () => {} },
       { topic: 'a', body: 6, ...({ ttl: 5 } as object) },
     ])
+    published.catch(() => {})
     await clock.settle()
+    await expect(published).rejects.toMatchObject({ code: 'Validation', outcome: 'unknown' })
     const validation = { error: expect.objectContaining({ code: 'Validation', outcome: 'not-applied' }) }
     const [first, third] = [{ id: '0-4096-1' }, { id: '0-4096-2' }]
-    expect(await published).toEqual([first, validation, third, validation, validation, validation])
+    expect(await failedBatch(published)).toEqual([first, validation, third, validation, validation, validation])
     expect(node.publishes).toMatchObject([{ topics: ['a', 'counts'], bodies: [1, 3] }])
   })
 
@@ -46,8 +49,8 @@ describe('a batch', () => {
   it('that gets no buffer space fails the rest at its deadline, and at once when it is aborted', async () => {
     const { clock, client } = await connected({ maxBufferedBytes: 10_000, publishTimeoutMs: 500 })
     const controller = new AbortController()
-    const aborted = watched(client.publishBatch(messages(30), { signal: controller.signal }))
-    const late = watched(client.publishBatch(messages(3), { timeoutMs: 100 }))
+    const aborted = watched(failedBatch(client.publishBatch(messages(30), { signal: controller.signal })))
+    const late = watched(failedBatch(client.publishBatch(messages(3), { timeoutMs: 100 })))
     await clock.settle()
     controller.abort()
     await clock.settle()

@@ -37,7 +37,7 @@ const weights: [number, (run: Run) => Promise<unknown>][] = [
 ]
 const steps = weights.flatMap(([weight, step]) => Array.from({ length: weight }, () => step))
 
-const mesh = useCluster()
+const mesh = useCluster(1, { sqs: { listen: '127.0.0.1:0', encryptedVolumes: true } })
 let moto: Moto
 
 beforeAll(async () => {

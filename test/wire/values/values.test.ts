@@ -48,11 +48,10 @@ function expectSame(received: unknown, sent: unknown): void {
 }
 
 /**
- * The documented changes: small BigInts to numbers, boxed values to plain ones, objects without a prototype to plain
+ * The documented changes: boxed values to plain ones, objects without a prototype to plain
  * objects.
  */
 function documented(value: unknown): unknown {
-  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || value instanceof Date) return value
   if (value instanceof String || value instanceof Number || value instanceof Boolean) return value.valueOf()
   if (value instanceof Map) return new Map([...value].map(([key, item]) => [documented(key), documented(item)]))
@@ -134,9 +133,10 @@ describe('a body', () => {
     )
   })
 
-  it('carries whole numbers exactly, as numbers if a number can hold them', () => {
+  it('carries a BigInt of any size as a BigInt', () => {
     const edge = 2n ** 53n
-    for (const small of [0n, 5n, -5n, edge - 1n, 1n - edge]) expect(carried([small])).toStrictEqual([Number(small)])
+    for (const small of [0n, 5n, -5n, 128n, 2n ** 20n, edge - 1n, 1n - edge])
+      expect(carried([small])).toStrictEqual([small])
     const large = [
       edge,
       edge + 1n,

@@ -13,6 +13,7 @@ import { checkedConfigs, describedConfigs } from './configs.ts'
 import { findStream, INTERNAL_TOPICS, permittedName, topicFinder, topicIdOf } from './names.ts'
 import {
   type Configs,
+  checkReplicas,
   configOf,
   configsOf,
   defaultsOf,
@@ -52,6 +53,7 @@ export function topicCreator({ raw, host, may }: RequestContext): CreateTopic {
     if (++commands > limits.partitionsMax) {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
+    checkReplicas(configs, host.cluster.otherVoters)
     // A new topic's stream is normally bound to its own name. Binding needs the permission `subscribe`, which no Kafka
     // ACL grants, so a user without it gets a stream without the binding. That exception does not apply to a user with
     // the permission `queues`, who must have `subscribe`.
@@ -137,7 +139,9 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
     const described = {
       numPartitions: partitions,
       replicationFactor: brokers.replicas.length,
-      configs: describedConfigs(stream?.effectiveRetention ? effectiveConfigsOf(stream) : configs),
+      configs: describedConfigs(
+        stream?.effectiveRetention ? effectiveConfigsOf(stream, host.cluster.otherVoters) : configs,
+      ),
     }
     return { ...described, topicId: stream && topicIdOf(context, stream) }
   }

@@ -10,6 +10,7 @@ import {
   type Configs,
   ConfigType,
   checkedConfig,
+  checkReplicas,
   configOf,
   configsOf,
   consistent,
@@ -76,7 +77,8 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
     if (resourceType !== Resource.topic) return {}
     permittedName(context, resourceName, Code.invalidTopic)
     await context.catchUp()
-    const all = describedConfigs(effectiveConfigsOf(await findStream(context, resourceName)), includeSynonyms)
+    const configs = effectiveConfigsOf(await findStream(context, resourceName), context.host.cluster.otherVoters)
+    const all = describedConfigs(configs, includeSynonyms)
     return { configs: all.filter(isWanted) }
   })
   return { results }
@@ -138,6 +140,7 @@ async function alter(
     // Apply the change to the topic's own retention, and not to the retention in effect. Otherwise a limit from a
     // policy would be stored in the topic.
     const changedConfigs = change(configsOf(stream))
+    checkReplicas(changedConfigs, context.host.cluster.otherVoters, configsOf(stream))
     const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }
     const { count } = stream.retention
     const retention = { ...wanted.retention, ...(count && { count }) }

@@ -111,6 +111,17 @@ export function consistent(configs: Configs): Configs {
   throw new KafkaError(Code.invalidConfig, `the topic config '${least}' must not exceed '${most}'`)
 }
 
+/**
+ * Throws KafkaError if `configs` change `min.insync.replicas` to more copies than a confirmed record is sure to have.
+ * A majority of the voters stores each one: the leader and `otherVoters`.
+ */
+export function checkReplicas(configs: Configs, otherVoters: number, before: Configs = {}): void {
+  const name = 'min.insync.replicas'
+  if (configs[name] === before[name] || Number(configOf(configs, name)) <= otherVoters + 1) return
+  const reason = `a record is confirmed when a majority of the voters has it, which is ${otherVoters + 1} in this cluster`
+  throw new KafkaError(Code.invalidConfig, `the topic config '${name}' is too high: ${reason}; lower it, or add nodes`)
+}
+
 export function streamSettingsOf(configs: Configs): {
   retention: RetentionLimits
   compacted: boolean
@@ -157,9 +168,14 @@ export function configsOf(stream: StreamMetadata): Configs {
   return configs
 }
 
-/** Returns a topic's configs with the retention that is in effect, which a policy may have changed. */
-export function effectiveConfigsOf(stream: StreamMetadata): Configs {
-  return configsOf({ ...stream, retention: stream.effectiveRetention ?? stream.retention })
+/**
+ * Returns a topic's configs with the values that are in effect. A policy may have changed the retention, and the
+ * majority may have shrunk below `min.insync.replicas`.
+ */
+export function effectiveConfigsOf(stream: StreamMetadata, otherVoters: number): Configs {
+  const configs = configsOf({ ...stream, retention: stream.effectiveRetention ?? stream.retention })
+  const isTooHigh = Number(configs['min.insync.replicas']) > otherVoters + 1
+  return isTooHigh ? { ...configs, 'min.insync.replicas': String(otherVoters + 1) } : configs
 }
 
 /** Any client may have stored the string, so an invalid one counts as no configs. */

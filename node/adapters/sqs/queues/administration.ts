@@ -46,7 +46,7 @@ export const createQueue = operation({
     if (!mayUse(call, name)) checkPermission(call, name, 'configure')
     const exists = () => call.host.publicFacts.kindOf(name) === 'queue'
     if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
-    const parsed = parseAttributes(name, Attributes)
+    const parsed = parseAttributes(call, name, Attributes)
     await checkNoStream(call, name)
     try {
       if (!exists() || !(await keepQueue(call.client, call.view, name))) await create(call, name, parsed, tags)
@@ -138,7 +138,7 @@ export const setQueueAttributes = operation({
   input: { QueueUrl: text, Attributes: attributeMap },
   handle: (call, { QueueUrl, Attributes }) =>
     updateQueue(call, nameInUrl(call, QueueUrl), (stored, queue) => {
-      const parsed = parseAttributes(queue.name, required('Attributes', Attributes))
+      const parsed = parseAttributes(call, queue.name, required('Attributes', Attributes))
       checkDelayChange(call, queue, parsed)
       stored.set('LastModifiedTimestamp', nowInSeconds())
       return writeAttributes(call, queue.name, parsed, stored)

@@ -3,6 +3,7 @@ import { defaults } from '../../../../wire/limits.ts'
 import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
+import { isFalseEncryption, safeguardProblem } from '../safeguards.ts'
 import { isFifo, type NamedQueue, queueArn } from './names.ts'
 import { checkAllowPolicy, isPolicyOf, redriveChanges, redrivePolicyOf } from './redrive-policy.ts'
 import { type Stored, storedValue } from './stored.ts'
@@ -133,15 +134,16 @@ export function readAttributes(call: Call, queue: NamedQueue, names: readonly st
   for (const name of names) if (name !== 'All' && !Object.hasOwn(attributes, name)) throw unknownAttribute(name)
   const values = new Map<string, string>()
   for (const name of names.includes('All') ? Object.keys(attributes) : names) {
-    const { read, isFifoOnly } = attributes[name]!
-    const value = read === undefined ? attributeOf(queue, name) : read(queue, call)
+    const { read, isFifoOnly, byDefault } = attributes[name]!
+    const held = read === undefined ? attributeOf(queue, name) : read(queue, call)
+    const value = isFalseEncryption(call, name, held) ? byDefault : held
     if (value !== undefined && (!isFifoOnly || isFifo(queue.name))) values.set(name, `${value}`)
   }
   return values
 }
 
 /** Throws for an attribute that is invalid or cannot be set, such as a FIFO attribute on a standard queue. */
-export function parseAttributes(queue: string, given: ReadonlyMap<string, string>): Map<string, string> {
+export function parseAttributes(call: Call, queue: string, given: ReadonlyMap<string, string>): Map<string, string> {
   const parsed = new Map<string, string>()
   for (const [name, value] of given) {
     const { parse, rule, isFifoOnly } = Object.hasOwn(attributes, name) ? attributes[name]! : ({} as Attribute)
@@ -154,6 +156,8 @@ export function parseAttributes(queue: string, given: ReadonlyMap<string, string
     if (usual === undefined) throw new AwsError('InvalidAttributeValue', `The attribute ${name} must be ${rule}.`)
     parsed.set(name, usual)
   }
+  const problem = safeguardProblem(call, parsed)
+  if (problem !== undefined) throw new AwsError('InvalidAttributeValue', problem)
   return parsed
 }
 

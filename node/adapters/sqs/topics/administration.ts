@@ -7,6 +7,7 @@ import { ACCOUNT, type Call, operation, pageOf, required } from '../operation.ts
 import { isFifo } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
 import { addTags, removeTags, tagsOf } from '../queues/tags.ts'
+import { isFalseEncryption } from '../safeguards.ts'
 import { exchangeNameOf } from '../subscription-identity.ts'
 import {
   type AttributeTable,
@@ -63,7 +64,7 @@ export const createTopic = operation({
     const name = exchangeNameOf(fullName)
     if (DataProtectionPolicy) throw invalidParameter('meshmq does not support DataProtectionPolicy.')
     const changed = (stored: Stored) => {
-      const result = withAttributes(tableOf(name), stored, Attributes)
+      const result = withAttributes(call, tableOf(name), stored, Attributes)
       addTagList(result, Tags)
       return result
     }
@@ -133,7 +134,8 @@ export const getTopicAttributes = operation({
       SubscriptionsPending: '0',
       SubscriptionsDeleted: '0',
     }
-    return { Attributes: new Map([...Object.entries(computed), ...attributesIn(tableOf(topic.name), storedIn(topic))]) }
+    const all = [...Object.entries(computed), ...attributesIn(tableOf(topic.name), storedIn(topic))]
+    return { Attributes: new Map(all.filter(([name, value]) => !isFalseEncryption(call, name, value))) }
   },
 })
 
@@ -143,7 +145,7 @@ export const setTopicAttributes = operation({
     const name = topicNameIn('TopicArn', TopicArn)
     if (AttributeName === 'FifoTopic') throw invalidParameter('Only CreateTopic takes the attribute FifoTopic.')
     const change = [required('AttributeName', AttributeName), AttributeValue] as const
-    return updateTopic(call, name, (stored) => withAttributes(tableOf(name), stored, [change]))
+    return updateTopic(call, name, (stored) => withAttributes(call, tableOf(name), stored, [change]))
   },
 })
 

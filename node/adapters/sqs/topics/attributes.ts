@@ -1,8 +1,10 @@
 /** The attributes that can be set on topics and subscriptions. All are stored as text. */
 import { invalidParameter, quoted } from '../codec/errors.ts'
 import { map, text } from '../codec/shapes.ts'
+import type { Call } from '../operation.ts'
 import { type Attribute, json, MESSAGE_BYTES_MAX, number, oneOf } from '../queues/attributes.ts'
 import type { Stored } from '../queues/stored.ts'
+import { safeguardProblem } from '../safeguards.ts'
 import type { Topic } from './topic.ts'
 
 const DEFAULT_MESSAGE_BYTES = 256 * 1024
@@ -65,6 +67,7 @@ export function messageBytesMaxOf({ protocol }: Topic): number {
 
 /** Validates the `given` attributes of a topic or subscription, and returns a copy of `stored` with them applied. */
 export function withAttributes(
+  call: Call,
   table: AttributeTable,
   stored: Stored,
   given: Iterable<readonly [string, string]>,
@@ -80,6 +83,8 @@ export function withAttributes(
     const { parse, rule, byDefault, isHiddenByDefault } = table[name]!
     const usual = parse!(value)
     if (usual === undefined) throw invalidParameter(`The attribute ${name} must be ${rule}.`)
+    const problem = safeguardProblem(call, [[name, usual]])
+    if (problem !== undefined) throw invalidParameter(problem)
     if (usual === '' || (usual === byDefault && !isHiddenByDefault)) changed.delete(name)
     else changed.set(name, usual)
   }

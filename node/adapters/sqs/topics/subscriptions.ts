@@ -38,7 +38,7 @@ export const subscribe = operation({
       checkPermission(call, queue)
       const { subscriptions } = subscribersOf(call, topic)
       const present = subscriptions.get(id)
-      const stored = withAttributes(subscriptionAttributes, present?.stored ?? new Map(), Attributes)
+      const stored = withAttributes(call, subscriptionAttributes, present?.stored ?? new Map(), Attributes)
       if (present !== undefined) {
         const difference = differenceOf(subscriptionAttributes, present.stored, stored)
         if (difference === undefined)
@@ -150,7 +150,7 @@ export const setSubscriptionAttributes = operation({
     retryConflicts(async () => {
       const { topic, subscription } = subscriptionAt(call, SubscriptionArn)
       const change = [required('AttributeName', AttributeName), AttributeValue] as const
-      const stored = withAttributes(subscriptionAttributes, subscription.stored, [change])
+      const stored = withAttributes(call, subscriptionAttributes, subscription.stored, [change])
       if (AttributeName === 'RedrivePolicy') checkRedrivePolicy(call, topic, subscription.queue, stored)
       await bind(call, topic, subscription.queue, stored, subscription)
       await updateRedriveBindings(call, topic, subscription.queue)
