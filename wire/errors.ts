@@ -21,7 +21,7 @@ export const errorKinds = {
   PayloadTooLarge: { meaning: 'a message is above the size limit', retryable: false, outcome: 'not-applied' },
   Protocol: { meaning: 'a frame could not be decoded', retryable: false, outcome: 'not-applied' },
   UnsupportedVersion: {
-    meaning: 'the other side supports no common protocol version',
+    meaning: 'the other side supports no common protocol version, or its release is too old',
     retryable: false,
     outcome: 'not-applied',
   },

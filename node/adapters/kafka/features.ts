@@ -1,3 +1,4 @@
+/** The feature levels in ApiVersions (KIP-584), by which clients choose their protocols, and UpdateFeatures. */
 import type { Response } from './codec/types.ts'
 import { Code } from './errors.ts'
 import type { Handler } from './request-context.ts'

@@ -1,3 +1,7 @@
+/**
+ * Checks whether the streams that match a member's subscription still equal those recorded in its group. Regular
+ * expressions are evaluated here, in time slices, so they cost the state machine nothing.
+ */
 import { limits } from '../../../../wire/limits.ts'
 import type { KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import {

@@ -1,3 +1,8 @@
+/**
+ * The configs of topics. A stream stores the explicitly set configs as JSON. Retention and compaction are read from the
+ * stream's own settings instead, because clients of other protocols may change them. The cleaner reads its configs
+ * from the JSON (node/streams/cleaning/schedule.ts). Configs that have no effect in meshmq are stored and returned.
+ */
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { CLEANING_DELAY_MS, type RetentionLimits, type StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'

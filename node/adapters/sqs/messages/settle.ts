@@ -1,3 +1,4 @@
+/** Operations on received messages: deletions and changes of visibility. */
 import { limits } from '../../../../wire/limits.ts'
 import { type DetachedSettlement, packSettlement, Unsettled } from '../../../../wire/model/detached.ts'
 import { batchResultOf, checkedEntries, failedEntry, outcomeOf } from '../batch.ts'

@@ -1,3 +1,4 @@
+/** The rules for a queue that gets the messages of a topic. */
 import { checkQueueName } from '../../../../wire/model/name-checks.ts'
 import { invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
