@@ -147,7 +147,8 @@ export function bodyOf(message: Pick<StoredMessage, 'body' | 'contentType' | 'ra
     const { body, contentType = '', raw } = message
     const isJsonType = /^application\/[^;]*json/i.test(contentType) && !(body instanceof Uint8Array)
     const json = isJsonType ? new TextDecoder().decode(raw) : ''
-    return typeof body !== 'string' && mayLoseDigits(json) ? parseKeepingDigits(json) : body
+    // A body that is only a number becomes a marked string. Boxing makes it print as JSON.
+    return typeof body !== 'string' && mayLoseDigits(json) ? Object(parseKeepingDigits(json)) : body
   } catch {
     return message.raw
   }
