@@ -34,6 +34,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       list: (user) => core.members.redisClients(user),
     },
     broadcasts: core.broadcasts,
+    sendBudget: gateway.sendBudget,
     coordinator: replica.coordinator,
     cluster: {
       get id() {

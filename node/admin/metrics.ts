@@ -214,7 +214,7 @@ function addSchedules(registry: Registry, { count, problems }: { count: number; 
 }
 
 function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
-  const { received, confirmed, refused, deadLettered, clients } = traffic
+  const { received, confirmed, refused, deadLettered, clients, sendBudget } = traffic
   const counter = (name: string, help: string, value: number) =>
     addCounter(registry, `meshmq_messages_${name}_total`, help, value)
   counter('received', 'Messages that clients of this node published since its start', received)
@@ -239,6 +239,15 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
     'Client connections on this node, by state',
     Object.entries(clients).map(([state, count]) => [{ state }, count]),
   )
+  addGauge(registry, 'meshmq_unsent_bytes', 'Bytes that clients of this node have not read yet', sendBudget.bytes)
+  addGauge(
+    registry,
+    'meshmq_unsent_budget_bytes',
+    'Unsent bytes from which slow clients must wait',
+    sendBudget.bytesMax,
+  )
+  const help = 'Listeners that were disconnected because the budget for unsent bytes was full'
+  addCounter(registry, 'meshmq_listeners_dropped_total', help, sendBudget.dropped)
 }
 
 function addBroadcasts(registry: Registry, { sent, delivered, missed, listeners, patterns }: BroadcastMetrics): void {

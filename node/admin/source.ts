@@ -262,6 +262,8 @@ export interface TrafficMetrics {
     /** Connections that read too slowly to get more deliveries. */
     readonly slow: number
   }
+  /** The bytes that clients have not read yet, their budget, and the listeners that were disconnected for it. */
+  readonly sendBudget: { readonly bytes: number; readonly bytesMax: number; readonly dropped: number }
 }
 
 export interface StorageMetrics {

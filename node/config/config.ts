@@ -166,6 +166,7 @@ export interface BaseNodeOptions {
   readonly connectionsMax?: number | undefined
   /**
    * The limit of unsent bytes for one client. Above it, the client gets no messages until it reads. Default: 16 MiB.
+   * All clients together have eight times as much, and at least 128 MiB.
    */
   readonly clientBufferBytesMax?: number | undefined
   /**

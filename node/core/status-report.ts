@@ -354,10 +354,10 @@ function progressOf({ matchIndex, lagEntries, mode, doubt }: PeerStatus): Member
   return { matchIndex, lagEntries, mode, doubt }
 }
 
-function trafficMetrics({ congested, connections, sessions, traffic }: Gateway): TrafficMetrics {
+function trafficMetrics({ congested, connections, sendBudget, sessions, traffic }: Gateway): TrafficMetrics {
   const { received, confirmed, refused, deadLettered } = traffic
   const clients = { serving: sessions - congested, joining: Math.max(0, connections - sessions), slow: congested }
-  return { received, confirmed, refused, deadLettered, clients }
+  return { received, confirmed, refused, deadLettered, clients, sendBudget }
 }
 
 function linkSource(machine: Machine, gateway: Gateway, nowMs: number): NonNullable<StateMetrics['links']> {

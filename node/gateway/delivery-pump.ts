@@ -16,6 +16,7 @@ import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame, type RemovedNotice } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
+import type { SendBudget } from '../base/send-budget.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
 import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
@@ -32,6 +33,8 @@ export interface PumpOptions {
   readonly logger: Logger
   /** Nothing is sent while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
+  /** Lowers `bufferBytesMax` while it is full. */
+  readonly sendBudget: SendBudget
 }
 
 /** The unsent deliveries of one consumer. The outbox is deleted when it becomes empty. */
@@ -67,6 +70,7 @@ function deadLetterInfos(
 export class DeliveryPump {
   readonly #socket: FrameSocket
   readonly #options: PumpOptions
+  readonly #onSent: () => void
   readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
@@ -77,7 +81,8 @@ export class DeliveryPump {
 
   #largestFrameBytes = 0
 
-  constructor(socket: FrameSocket, options: PumpOptions) {
+  constructor(socket: FrameSocket, options: PumpOptions, onSent: () => void = () => {}) {
+    this.#onSent = onSent
     this.#socket = socket
     this.#options = options
     this.#bodies = options.bodies
@@ -123,7 +128,8 @@ export class DeliveryPump {
   }
 
   #pump(): void {
-    while (this.#socket.open && this.#socket.bufferedBytes <= this.#options.bufferBytesMax) {
+    const { bufferBytesMax, sendBudget } = this.#options
+    while (this.#socket.open && this.#socket.bufferedBytes <= sendBudget.limit(bufferBytesMax)) {
       const outbox = this.#ready.shift()
       if (outbox === undefined) return
       const { consumer } = outbox.effects[0]!
@@ -135,13 +141,14 @@ export class DeliveryPump {
 
   /** Sends one frame. Returns false if the body of the first delivery has to be fetched. */
   #sendSome(outbox: Outbox, effect: Deliver): boolean {
-    const { bindings, group } = this.#options
+    const { bindings, group, sendBudget } = this.#options
+    const bytesTarget = sendBudget.limit(limits.frameBytesTarget)
     const first = outbox.sent
     const deliveries: OutgoingDelivery[] = []
     let bytes = 0
     let row = first
     let isCut = false
-    while (row < effect.indexes.length && bytes < limits.frameBytesTarget) {
+    while (row < effect.indexes.length && bytes < bytesTarget) {
       const entry = this.#bodies.get(effect.indexes[row]!)
       if (entry === undefined) break
       const deaths = effect.deaths?.[row]
@@ -175,6 +182,7 @@ export class DeliveryPump {
       )
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)
+      this.#onSent()
     } else if (isCut) {
       // Skip this delivery. Compaction has removed the message from its log entry, so it was settled or expired.
       row++

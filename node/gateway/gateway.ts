@@ -15,6 +15,7 @@ import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { Protocol } from '../../wire/model/protocol-defaults.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
+import { SendBudget } from '../base/send-budget.ts'
 import type { NodeConfig } from '../config/config.ts'
 import { logAudit } from '../logging/audit.ts'
 import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCommand } from '../machine/index.ts'
@@ -86,6 +87,7 @@ export class Gateway implements ClientEffects {
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
   /** Set while the stopping node waits for its clients to move away. */
   #draining: { readonly untilMs: number; readonly done: () => void } | undefined
+  readonly sendBudget: SendBudget
   readonly #endHeartbeats: () => void
   #nonces = 0
   #isFull = false
@@ -95,6 +97,7 @@ export class Gateway implements ClientEffects {
   constructor(options: GatewayOptions, node: GatewayNode) {
     this.#options = options
     this.#node = node
+    this.sendBudget = new SendBudget(options.clock, options.config.clientBufferBytesMax)
     this.#listings = new Listings({ ...options, connections: () => this.connections })
     this.#queries = new Queries(options.replica, options.bodies, this.#listings, node, options.clock, options.access)
     this.#endHeartbeats = every(options.clock, options.config.clientHeartbeatMs, () => this.#heartbeat())
@@ -120,7 +123,7 @@ export class Gateway implements ClientEffects {
   /** The number of attached sessions whose clients read too slowly to get more deliveries. */
   get congested(): number {
     let count = 0
-    for (const session of this.#sessions.values()) if (session.congested) count++
+    for (const session of this.#sessions.values()) if (session.isSlow) count++
     return count
   }
 
@@ -455,6 +458,7 @@ export class Gateway implements ClientEffects {
       clock,
       group: replica.id.id,
       bufferBytesMax: config.clientBufferBytesMax,
+      sendBudget: this.sendBudget,
       router: replica.router,
       bodies,
       bindings: replica.machine,

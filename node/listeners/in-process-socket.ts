@@ -98,7 +98,11 @@ export class InProcessSocket implements FrameSocket {
   }
 
   get bufferedBytes(): number {
-    return this.#peer.#inboxBytes + (this.#remote?.bufferedBytes ?? 0)
+    return this.#peer.#inboxBytes + this.adapterBytes
+  }
+
+  get adapterBytes(): number {
+    return this.#remote?.bufferedBytes ?? 0
   }
 
   get address(): string | undefined {

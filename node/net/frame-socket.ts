@@ -58,6 +58,8 @@ export interface FrameSocket {
   readonly verifiedUser?: { readonly name: string; readonly proof?: string } | undefined
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
+  /** The part of `bufferedBytes` that is in an adapter's socket. The adapter counts it toward the send budget. */
+  readonly adapterBytes?: number
   /**
    * Handles binary frames. `fail` is called if this function throws, or if a text frame arrives. Each step of a
    * handshake sets the function for the next step.

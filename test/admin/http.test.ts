@@ -161,6 +161,7 @@ class HandMadeSource implements AdminSource {
       ]),
       deadLettered: new Map([['expired', 11]]),
       clients: { serving: 4, joining: 2, slow: 1 },
+      sendBudget: { bytes: 0, bytesMax: 2 ** 27, dropped: 0 },
     }
     return { raft: [raft], storage, state, traffic, connections: 7, failedLogins: 3, warnings: 2, clockAheadMs: -500 }
   }

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { systemClock } from '../../node/base/clock.ts'
+import { SendBudget } from '../../node/base/send-budget.ts'
 import { DeliveryPump } from '../../node/gateway/delivery-pump.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
@@ -105,6 +107,7 @@ function pumpOptions(bodies: BodyReader) {
     bindings: new Machine(),
     logger: silentLogger,
     bufferBytesMax: BUFFER_MAX,
+    sendBudget: new SendBudget(systemClock),
   }
 }
 

@@ -5,6 +5,7 @@
 
 import { Access } from '../../node/auth/access.ts'
 import { systemClock } from '../../node/base/clock.ts'
+import { SendBudget } from '../../node/base/send-budget.ts'
 import {
   ClientSession,
   type QueryHandler,
@@ -97,6 +98,7 @@ export function sessionOn(
     clock: systemClock,
     group: 0,
     bufferBytesMax,
+    sendBudget: new SendBudget(systemClock),
     router:
       router ??
       new Router({

@@ -87,7 +87,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   #open(socket: Socket): void {
-    const { config, isDiskFull, largeBodies, logIn, memoryLevel, requestBudget } = this.#host
+    const { config, isDiskFull, largeBodies, logIn, memoryLevel, requestBudget, sendBudget } = this.#host
     const identity = socketIdentity(socket)
     const connection: AmqpConnection = new AmqpConnection(socket, {
       clock: systemClock,
@@ -97,6 +97,7 @@ class AmqpHandler implements ProtocolHandler {
       bodyBytesMax: limits.messageBytesMax,
       largeBodies,
       requestBudget,
+      sendBudget,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,
       memoryLevel,

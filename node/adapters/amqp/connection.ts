@@ -15,6 +15,7 @@ import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import { every } from '../../base/clock.ts'
 import { MemoryBudget } from '../../base/memory-budget.ts'
+import type { SendBudget } from '../../base/send-budget.ts'
 import type { Logger } from '../../logging/logger.ts'
 import type { Clock } from '../shared/adapter.ts'
 import { type Login, textOf } from '../shared/login.ts'
@@ -61,6 +62,7 @@ export interface ConnectionOptions {
   readonly bodyBytesMax: number
   readonly largeBodies: MemoryBudget
   readonly requestBudget: RequestBudget
+  readonly sendBudget: SendBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
   readonly isDiskFull: () => boolean
@@ -122,6 +124,7 @@ export class AmqpConnection {
       return this.#release()
     })
     this.#stream = new FrameStream(socket, FRAME_MAX, clock, {
+      sendBudget: options.sendBudget,
       onFrame: (...frame) => this.#frame(...frame),
       failed: (error) => {
         this.#fail(error)

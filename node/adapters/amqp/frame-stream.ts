@@ -1,7 +1,7 @@
 /** A framed socket with the AMQP codec. */
 import type { Duplex } from 'node:stream'
 import type { Clock } from '../shared/adapter.ts'
-import { FramedSocket, type FramedSocketCallbacks } from '../shared/framed-socket.ts'
+import { FramedSocket, type FramedSocketOptions } from '../shared/framed-socket.ts'
 import { FrameReader, type OnFrame } from './codec/frame-reader.ts'
 import { FrameWriter } from './codec/frame-writer.ts'
 import type { Content, Method } from './codec/types.ts'
@@ -9,8 +9,8 @@ import type { Content, Method } from './codec/types.ts'
 type Frame = Parameters<OnFrame>
 
 export class FrameStream extends FramedSocket<Frame, FrameReader, FrameWriter> {
-  constructor(socket: Duplex, frameMax: number, clock: Clock, callbacks: FramedSocketCallbacks<Frame>) {
-    super(socket, clock, (onFrame) => new FrameReader(frameMax, onFrame), new FrameWriter(frameMax), callbacks)
+  constructor(socket: Duplex, frameMax: number, clock: Clock, options: FramedSocketOptions<Frame>) {
+    super(socket, clock, (onFrame) => new FrameReader(frameMax, onFrame), new FrameWriter(frameMax), options)
   }
 
   /** The maximum frame size in both directions, bytes. */

@@ -115,6 +115,7 @@ export class KafkaConnection {
       (onFrame) => new FrameReader(frameLimits, onFrame),
       new FrameWriter(),
       {
+        sendBudget: host.sendBudget,
         onFrame: (frame) => this.#onFrame(frame),
         failed: (error) => this.#fail(error),
         disconnected: () => {
@@ -166,6 +167,11 @@ export class KafkaConnection {
     const key = frame.length >= 2 ? frame.readInt16BE() : -1
     if (this.#isBusy || this.#pending >= (key === apis.Produce.key ? PENDING_MAX : 1)) {
       this.#socket.pause('busy')
+      return false
+    }
+    if (key === apis.Fetch.key && this.#socket.isConnected && this.#socket.isOverBudget) {
+      // The socket itself resumes for this reason, when it has drained or is closed.
+      this.#socket.pause('unsent')
       return false
     }
     const countedBytes = WAITING_KEYS.includes(key) ? 0 : frame.length

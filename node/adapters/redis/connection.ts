@@ -154,6 +154,7 @@ export class RedisConnection implements Connection {
         mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#activity !== 'idle'),
       },
       backlogs,
+      sendBudget: host.sendBudget,
       timeoutMs: host.config.handshakeTimeoutMs,
       overflowed: (reason) => this.#drop(reason),
       onFrame: (args, bytes, deferred) => this.#onRequest(args, bytes, deferred),
@@ -524,8 +525,10 @@ export class RedisConnection implements Connection {
     const held = this.#pushes
     if (socketBytes + this.#writer.size + (held?.bytes ?? 0) > SUBSCRIBER_BYTES_MAX) {
       this.#drop(`a subscriber has left more than ${SUBSCRIBER_BYTES_MAX} bytes unread`)
-    } else if (held === undefined) this.send(reply)
-    else {
+    } else if (held === undefined) {
+      this.send(reply)
+      this.#socket.pushed(this.#dropAtOnce)
+    } else {
       held.replies.push(reply)
       held.bytes += bytes
     }
@@ -557,6 +560,11 @@ export class RedisConnection implements Connection {
     this.services.logClosing(this.#address, reason)
     this.subscriptions.clear()
     this.#close()
+  }
+
+  readonly #dropAtOnce = (reason: string): void => {
+    this.#socket.terminate()
+    this.#drop(reason)
   }
 
   #untilWritable(): Promise<void> | undefined {

@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net'
 import { systemClock } from '../../base/clock.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
-import { FramedSocket, type FramedSocketCallbacks } from '../shared/framed-socket.ts'
+import { FramedSocket, type FramedSocketOptions } from '../shared/framed-socket.ts'
 import { type DeferredArguments, type RequestLimits, RequestReader } from './codec/reader.ts'
 import type { ReplyWriter } from './codec/writer.ts'
 
@@ -22,7 +22,7 @@ type Frame = [args: Buffer[], bytes: number, deferred: DeferredArguments | undef
 /** Why a connection cannot run its next request: a command is blocked, or the client has not read its replies. */
 export type Stall = 'blocked' | 'congested'
 
-interface Options extends FramedSocketCallbacks<Frame> {
+interface Options extends FramedSocketOptions<Frame> {
   readonly limits: RequestLimits
   readonly backlogs: MemoryBudget
   /** How long a client with a full backlog has to read its replies. */

@@ -15,6 +15,7 @@ import type { Identity } from '../../../wire/model/trust.ts'
 import type { Access, User } from '../../auth/access.ts'
 import type { ScramHash, ScramVerifier } from '../../auth/scram.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
+import type { SendBudget } from '../../base/send-budget.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
 import type { AdapterAudit } from '../../logging/audit.ts'
@@ -144,6 +145,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly largeBodies: MemoryBudget
   /** Bounds the memory of requests that have arrived and are being processed. All adapters of the node share it. */
   readonly requestBudget: RequestBudget
+  /** Bounds the memory of output that clients have not read yet. The adapters share it with the SDK's clients. */
+  readonly sendBudget: SendBudget
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
   readonly memoryLevel: () => MemoryLevel

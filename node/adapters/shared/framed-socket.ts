@@ -3,8 +3,10 @@
  * pause takes effect between two frames, even within one received chunk. Frames that have already arrived are still
  * read after the client has closed its socket.
  */
+
 import type { Duplex } from 'node:stream'
 import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
+import { type SendBudget, SendShare } from '../../base/send-budget.ts'
 import type { Clock } from './adapter.ts'
 import { surviveWriteErrors } from './write-errors.ts'
 
@@ -33,7 +35,9 @@ export interface FrameEncoder {
   readonly ownsBuffers?: boolean
 }
 
-export interface FramedSocketCallbacks<Frame extends unknown[]> {
+export interface FramedSocketOptions<Frame extends unknown[]> {
+  /** The node's budget, toward which the socket's unsent bytes count. */
+  readonly sendBudget: SendBudget
   /** Handles a decoded frame and returns true. To get the frame again later, pause the socket and return false. */
   onFrame(...frame: Frame): boolean
   /** Called when the decoder or `onFrame` has thrown. All further input is discarded. */
@@ -59,7 +63,8 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   protected readonly writer: Writer
   readonly #socket: Duplex
   readonly #clock: Clock
-  readonly #callbacks: FramedSocketCallbacks<Frame>
+  readonly #callbacks: FramedSocketOptions<Frame>
+  readonly #share: SendShare
   readonly #pauses = new Set<string>()
   #drains: (() => void)[] = []
   #isFlushScheduled = false
@@ -72,11 +77,12 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     clock: Clock,
     createReader: (onFrame: (...frame: Frame) => boolean) => Reader,
     writer: Writer,
-    callbacks: FramedSocketCallbacks<Frame>,
+    callbacks: FramedSocketOptions<Frame>,
   ) {
     this.#socket = socket
     this.#clock = clock
     this.#callbacks = callbacks
+    this.#share = new SendShare(callbacks.sendBudget)
     this.reader = createReader((...frame) => this.#isDiscarding || (!this.isPaused && callbacks.onFrame(...frame)))
     this.writer = writer
     surviveWriteErrors(socket, () => this.#disconnect())
@@ -96,7 +102,22 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   }
 
   get isCongested(): boolean {
-    return this.#unsentBytes > CONGESTED_BYTES
+    return this.#unsentBytes > this.#share.budget.limit(CONGESTED_BYTES)
+  }
+
+  /** Whether the node's budget is full, and this client has unsent bytes. */
+  get isOverBudget(): boolean {
+    return this.#unsentBytes > this.#share.budget.limit()
+  }
+
+  /** Call it after writing a broadcast. `drop` is called if the node cannot hold this client's unsent bytes. */
+  pushed(drop: (reason: string) => void): void {
+    this.#countUnsent()
+    this.#share.budget.pushed(this.#share, drop)
+  }
+
+  #countUnsent(): void {
+    this.#share.set(this.isConnected ? this.#unsentBytes : 0)
   }
 
   get #unsentBytes(): number {
@@ -139,6 +160,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   }
 
   protected scheduleFlush(): void {
+    this.#countUnsent()
     if (this.#isFlushScheduled) return
     this.#isFlushScheduled = true
     this.#clock.defer(() => {
@@ -156,6 +178,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     if (this.#isDisconnected) return
     this.#isDisconnected = true
     this.#drains = []
+    this.#countUnsent()
     this.#callbacks.disconnected?.()
     this.resume('unsent')
   }
@@ -205,14 +228,17 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
       else this.#socket.write(part)
     }
     if (parts.length > 1) this.#socket.uncork()
+    this.#countUnsent()
     // Node emits no `drain` event if the kernel has taken all bytes at once.
-    if (this.#drains.length > 0) this.#clock.defer(() => this.#socket.writableNeedDrain || this.#drained())
+    if (this.#drains.length > 0 || this.#pauses.has('unsent'))
+      this.#clock.defer(() => this.#socket.writableNeedDrain || this.#drained())
     if (!this.isCongested) return
     this.#callbacks.congested?.()
     if (this.#unsentBytes > UNSENT_BYTES_MAX) this.pause('unsent')
   }
 
   #drained(): void {
+    this.#countUnsent()
     const drains = this.#drains
     this.#drains = []
     for (const drain of drains) drain()

@@ -46,6 +46,7 @@ class SqsHandler implements ProtocolHandler {
     )
     const responses = new ResponseBudget({
       bytesMax: RESPONSES_FACTOR * host.config.gatewayPendingBytesMax,
+      sendBudget: host.sendBudget,
       timeoutMs: host.config.handshakeTimeoutMs,
       onClosing: atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined) =>
         host.config.logger.warn('closed a connection for SQS', { from, reason: 'a client has not read its response' }),

@@ -1,9 +1,12 @@
 /**
  * Limits the memory of large responses that clients have not read yet. Small responses are not counted: each connection
- * has only one response at a time, and the number of connections is limited.
+ * has only one response at a time, and the number of connections is limited. The others also count toward
+ * the node's send budget. That budget alone cannot hold them back, since a client that asks has no unsent bytes.
  */
+
 import type { ServerResponse } from 'node:http'
 import { systemClock } from '../../base/clock.ts'
+import type { SendBudget } from '../../base/send-budget.ts'
 
 const SMALL_BYTES_MAX = 64 * 1024
 
@@ -15,6 +18,7 @@ interface Unread {
 
 export interface ResponseBudgetOptions {
   readonly bytesMax: number
+  readonly sendBudget: SendBudget
   /** A response that has been unread for this long may be dropped, with its connection, when its memory is needed. */
   readonly timeoutMs: number
   readonly onClosing: (address: string | undefined) => void
@@ -75,6 +79,7 @@ export class ResponseBudget {
 
   #add(user: string, bytes: number): void {
     this.#bytes += bytes
+    this.#options.sendBudget.add(bytes)
     const own = (this.#bytesByUser.get(user) ?? 0) + bytes
     if (own === 0) this.#bytesByUser.delete(user)
     else this.#bytesByUser.set(user, own)

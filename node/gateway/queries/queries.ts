@@ -167,7 +167,8 @@ export class Queries implements QueryHandler {
    */
   #serialize<Value>(session: ClientSession, read: () => Promise<Value>): Promise<Value> {
     const last = this.#readings.get(session) ?? Promise.resolve()
-    const reading = last.then(read, read)
+    const readWhenSendable = () => session.untilSendable()?.then(read) ?? read()
+    const reading = last.then(readWhenSendable, readWhenSendable)
     const untilSlow = () => within(this.#services.clock, BUCKET_WAIT_MS, reading).catch(() => {})
     const mayDownload = Boolean(this.#services.machine.bucket.current?.totals.objects)
     this.#readings.set(session, mayDownload ? last.then(untilSlow, untilSlow) : reading)

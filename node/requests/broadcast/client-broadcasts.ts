@@ -103,6 +103,6 @@ export class ClientBroadcasts {
     this.#notices = []
     this.#noticeBytes = 0
     for (const rows of splitIntoFrames(notices, broadcastRowBytes))
-      this.#session.send(encodeRowFrame(FrameKind.heard, rows))
+      this.#session.push(encodeRowFrame(FrameKind.heard, rows))
   }
 }

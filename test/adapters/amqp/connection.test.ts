@@ -14,6 +14,7 @@ import { RequestBudget } from '../../../node/adapters/shared/request-budget.ts'
 import { Access } from '../../../node/auth/access.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import { MemoryBudget } from '../../../node/base/memory-budget.ts'
+import { SendBudget } from '../../../node/base/send-budget.ts'
 import type { MeshNode } from '../../../node/index.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { Machine } from '../../../node/machine/index.ts'
@@ -97,6 +98,7 @@ beforeAll(async () => {
           bodyBytesMax: 16 * MIB,
           largeBodies,
           requestBudget: new RequestBudget(32 * MIB),
+          sendBudget: new SendBudget(clock),
           handshakeTimeoutMs,
           userOf: () => '',
           updateSecret: async () => {},

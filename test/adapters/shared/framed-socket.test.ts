@@ -2,6 +2,7 @@
 import { Duplex } from 'node:stream'
 import { expect, it } from 'vitest'
 import { type FrameDecoder, FramedSocket, type FrameEncoder } from '../../../node/adapters/shared/framed-socket.ts'
+import { SendBudget } from '../../../node/base/send-budget.ts'
 
 const MIB = 2 ** 20
 
@@ -27,14 +28,20 @@ function setUp(isReading: boolean) {
       return parts
     },
   }
+  const sendBudget = new SendBudget(clock)
   const reader = { isHeld: false, push() {}, resume() {} }
-  const socket = new ByteSocket(stream, clock, () => reader, writer, { onFrame: () => true, failed() {}, closed() {} })
+  const socket = new ByteSocket(stream, clock, () => reader, writer, {
+    sendBudget,
+    onFrame: () => true,
+    failed() {},
+    closed() {},
+  })
   const settle = async () => {
     do deferred.shift()?.()
     while (deferred.length > 0)
     await new Promise(setImmediate)
   }
-  return { socket, held, settle }
+  return { socket, stream, sendBudget, held, settle }
 }
 
 it('calls back after a burst that the kernel takes at once, although no `drain` event follows', async () => {
@@ -57,4 +64,17 @@ it('calls back only when a slow client has read the burst', async () => {
   held.shift()!()
   await settle()
   expect(calls).toBe(1)
+})
+
+it.each(['reads', 'disconnects'])("counts toward the node's budget until the client %s", async (how) => {
+  const { socket, stream, sendBudget, held, settle } = setUp(false)
+  socket.send(MIB / 2)
+  await settle()
+  expect([sendBudget.bytes, socket.isCongested]).toEqual([MIB / 2, false])
+  sendBudget.add(sendBudget.bytesMax)
+  expect(socket.isCongested).toBe(true)
+  if (how === 'reads') held.shift()!()
+  else stream.destroy()
+  await settle()
+  expect(sendBudget.bytes).toBe(sendBudget.bytesMax)
 })

@@ -56,6 +56,7 @@ function serve(socket: Socket, host: AdapterHost<LineOptions>, onClosed: () => v
     return (await client).publish(first, second, { requireQueue: false })
   }
   const lines: LineSocket = new LineSocket(socket, systemClock, (onLine) => new LineReader(onLine), new LineWriter(), {
+    sendBudget: host.sendBudget,
     onFrame(line) {
       // Replies keep the order of the commands.
       lines.pause('command')

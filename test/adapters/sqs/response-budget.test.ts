@@ -1,9 +1,12 @@
 /** Clients that do not read their responses hold a bounded amount of memory. */
+
 import { once } from 'node:events'
 import { IncomingMessage, ServerResponse } from 'node:http'
 import { connect, Socket } from 'node:net'
 import { expect, it } from 'vitest'
 import { ResponseBudget } from '../../../node/adapters/sqs/response-budget.ts'
+import { systemClock } from '../../../node/base/clock.ts'
+import { SendBudget } from '../../../node/base/send-budget.ts'
 import { LoopbackMesh, type MeshNodeOptions } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -81,7 +84,12 @@ it.for([
   ['its own if it would have more than half of the budget', { bob: 1, ann: 3 }, 3, ['ann']],
   ['the oldest of any user otherwise', { bob: 6, ann: 1 }, 2, ['bob']],
 ] as const)('To make room for a user, overdue responses are closed: %s', ([, heldMib, neededMib, closed]) => {
-  const budget = new ResponseBudget({ bytesMax: 10 * MIB, timeoutMs: 0, onClosing() {} })
+  const budget = new ResponseBudget({
+    bytesMax: 10 * MIB,
+    sendBudget: new SendBudget(systemClock),
+    timeoutMs: 0,
+    onClosing() {},
+  })
   const reserve = (user: string, mib: number) => {
     const response = new ServerResponse(new IncomingMessage(new Socket()))
     expect(budget.reserve(response, user, mib * MIB)).toBe(true)

@@ -73,12 +73,20 @@ class ResponseBuilder {
     this.#session = session
     this.#isIncremental = isIncremental
     this.#isCommitted = request.isolationLevel === READ_COMMITTED
-    this.#budget = new Budget(request.maxBytes)
+    this.#budget = new Budget(request.maxBytes, context.host.sendBudget)
     this.#findById = topicFinder(context)
     this.#listed = isIncremental ? new Set() : [...session.due]
   }
 
   async build() {
+    try {
+      return await this.#collect()
+    } finally {
+      this.#budget.share.set(0)
+    }
+  }
+
+  async #collect() {
     const [{ maxWaitMs, minBytes }, session, budget] = [this.#request, this.#session, this.#budget]
     const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
     // A topic may have been deleted and created again since the last Fetch. Only a full (non-incremental) Fetch may

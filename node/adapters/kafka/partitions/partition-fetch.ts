@@ -1,6 +1,8 @@
 /** Collects the record batches of one partition for one Fetch response, within the response's size limits. */
+
 import type { PendingRead } from '../../../../wire/frames/partition-page.ts'
 import type { PartitionOffsets, StreamMetadata } from '../../../../wire/model/stream.ts'
+import { type SendBudget, SendShare } from '../../../base/send-budget.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
 import type { RequestContext } from '../request-context.ts'
 import { storedConfigs } from '../topics/settings.ts'
@@ -10,6 +12,8 @@ import { visitPage } from './records.ts'
 
 /** The most bytes of records in one response, unless its first record is larger. */
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
+/** A response ends at this size while the node's send budget is full, since its client may be about to stop reading. */
+const SHORT_RESPONSE_BYTES = 1024 * 1024
 /** The approximate bytes that a Kafka record needs beyond its stored message, for preallocating the response. */
 const RECORD_BYTES = 8
 /** A read of this size suggests a consumer backlog, so buffer space is preallocated for `BACKLOG_READS` reads. */
@@ -21,6 +25,8 @@ const URGENT_DOWNLOADS = 2
 /** The size limit that all partitions of a response share. */
 export class Budget {
   readonly bytesMax: number
+  /** Counts the response toward the node's send budget while it is built. */
+  readonly share: SendShare
   used = 0
   /** The size of the records that were read but did not fit. */
   discarded = 0
@@ -28,7 +34,8 @@ export class Budget {
   /** Whether a record did not fit into the response. */
   isFull = false
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, sendBudget: SendBudget) {
+    this.share = new SendShare(sendBudget)
     this.bytesMax = Math.min(bytesMax, RESPONSE_BYTES_MAX)
   }
 
@@ -37,7 +44,8 @@ export class Budget {
    * waste exceeds `RESPONSE_BYTES_MAX`, this is 0, so that a large record is not read in vain from every partition.
    */
   get left(): number {
-    return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
+    const bytesMax = this.share.budget.isFull ? Math.min(this.bytesMax, SHORT_RESPONSE_BYTES) : this.bytesMax
+    return this.discarded > RESPONSE_BYTES_MAX ? 0 : bytesMax - this.used
   }
 }
 
@@ -81,7 +89,8 @@ export class PartitionFetch {
     const [context, batches] = [this.#context, this.batches]
     const { number: partition, bytesMax: partitionMaxBytes } = this.#wanted
     const end = this.#isCommitted ? offsets.stable : offsets.next
-    const most = Math.min(partitionMaxBytes, batches.size + budget.left)
+    const before = batches.size
+    let most = Math.min(partitionMaxBytes, before + budget.left)
     const limit = () => (isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
     let codecs: readonly number[] | undefined = codecsFor(context, storedConfigs(stream.config))
     const visitor: Parameters<typeof visitPage>[2] = {
@@ -128,6 +137,8 @@ export class PartitionFetch {
       this.offset = page?.offset ?? this.offset
       // If the response's first batch was too large, do not stop: the next pass reads it again as single records.
       this.isFull = page === undefined || (page.isStopped && limit() === most)
+      budget.share.set(budget.used + batches.size - before)
+      if (budget.share.budget.isFull) most = Math.min(most, before + budget.left)
     }
     if (this.isFull || this.#sentEnd >= this.offset) return
     // The partition ends with offsets that have no record. Send a batch that moves the consumer's position past them.

@@ -40,6 +40,7 @@ export class SentinelConnection implements SentinelClient {
     this.#socket = socket
     const limits = { bytesMax: () => REQUEST_BYTES_MAX, admits: () => true, mustWait: () => false }
     this.#frames = new FramedSocket(socket, systemClock, (onFrame) => new RequestReader(limits, onFrame), this.writer, {
+      sendBudget: services.host.sendBudget,
       onFrame: (args) => {
         if (HTTP_WORDS.has(word(args[0]))) throw new ProtocolError('this port speaks the protocol of Redis, not HTTP')
         if (args.length > 0) void this.#run(args)
