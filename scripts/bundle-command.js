@@ -31,6 +31,8 @@ export async function bundleCommand(folder) {
     format: 'esm',
     target: 'node20.19',
     external,
+    // The package's `main` is a UMD module, whose calls of `require` esbuild cannot follow.
+    alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
     plugins: [keepFaultSuite],
     // Packages in CommonJS call `require` for Node's own modules.
     banner: {

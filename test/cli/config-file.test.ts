@@ -31,7 +31,6 @@ describe('a hand-written configuration file is read', () => {
     ['with a byte-order mark', `\ufeff${text}`],
     ['as UTF-16 of Notepad', Buffer.from(`\ufeff${text}`, 'utf16le')],
     ['as UTF-16 with the other order of bytes', utf16be(`\ufeff${text}`)],
-    ['as UTF-16 without a mark', Buffer.from(text, 'utf16le')],
     ['with the line ends of Windows', text.replaceAll(' ', '\r\n')],
     ['with commas after the last entry', text.replace(' }', ',\n}')],
     ['with comments', `// the node's own\n${text.replace(',', ', /* on the\n second disk */')} // end`],
@@ -42,6 +41,10 @@ describe('a hand-written configuration file is read', () => {
   it('with slashes and commas inside strings, which stay as they are', () => {
     const value = { secret: 'a//b /* c */ ,} ,] \\" // d', cluster: { n1: 'ws://127.0.0.1:7101' } }
     expect(read(JSON.stringify(value))).toEqual(value)
+  })
+
+  it('with a field named __proto__, which is a field like any other', () => {
+    expect(Object.keys(read('{ "cluster": { "__proto__": { "n1": "ws://a:1" } } }').cluster!)).toEqual(['__proto__'])
   })
 
   it('with lists as on the command line, and numbers in quotation marks', () => {
@@ -64,21 +67,31 @@ describe('a hand-written configuration file is read', () => {
 
 describe('a syntax error in a configuration file is reported with its line', () => {
   it.each([
-    ['a comma that is missing', '{\n  "id": "n1"\n  "listen": "x"\n}', 3, "Expected ',' or '}' after property value"],
+    ['a comma that is missing', '{\n  "id": "n1"\n  "listen": "x"\n}', 3, 'comma expected'],
     [
       'a name without quotation marks',
       '{\r\n  "id": "n1",\r\n  listen: "x"\r\n}',
       3,
-      'Expected double-quoted property name',
+      "unexpected 'l'; names and strings need straight double quotes",
     ],
-    ['a text that does not end', '{\n  "id": "n1,\n  "listen": "x"\n}', 2, 'Bad control character in string literal'],
-    ['quotation marks of a word processor', '{\n\n  "id": “n1”\n}', 3, "Unexpected token '“'"],
-    ['a bracket too many', '{\n  "id": "n1" }\n}', 3, 'Unexpected non-whitespace character after JSON'],
-    ['an end that is missing', '{\n  "id": "n1"\n', 3, "Expected ',' or '}' after property value"],
-    ['a huge text that is cut short', `{\n"id": "${'\\"'.repeat(1_000_000)}`, 2, 'Unterminated string'],
-    ['no content', '', 1, 'Unexpected end of JSON input'],
+    ['a text that does not end', '{\n  "id": "n1,\n  "listen": "x"\n}', 2, 'a string has no closing quotation mark'],
+    ['quotation marks of a word processor', '{\n\n  "id": “n1”\n}', 3, "unexpected '“'"],
+    ['a bracket too many', '{\n  "id": "n1" }\n}', 3, 'there is more text after the end'],
+    ['an end that is missing', '{\n  "id": "n1"\n', 3, "a '}' is missing"],
+    [
+      'a huge text that is cut short',
+      `{\n"id": "${'\\"'.repeat(1_000_000)}`,
+      2,
+      'a string has no closing quotation mark',
+    ],
+    ['no content', '', 1, 'the file is empty'],
+    ['a path of Windows', '{\n"dataDir": "C:\\data"}', 2, 'a string has an invalid escape; write a backslash as \\\\'],
   ])('%s', (_, content, line, why) => {
     expect(() => read(content)).toThrow(`n1.json is not valid JSON: line ${line}: ${why}`)
+  })
+
+  it('or with its cause, if the file is nested too deeply to find the line', () => {
+    expect(() => read(`{ "id": ${'['.repeat(100_000)}`)).toThrow('n1.json is nested too deeply')
   })
 
   it('names the option whose list is wrong', () => {

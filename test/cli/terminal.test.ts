@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { terminalTable } from '../../node/cli/io/table.ts'
+import { terminalTable } from '../../node/cli/io/terminal-table.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { CliProcess, runCli } from './run-cli.ts'
 
@@ -106,6 +106,23 @@ describe('a table on a terminal', () => {
       '注文注…文注文  1',
       'e\u0301              2',
     ])
+  })
+
+  it('gives a composed emoji two columns, and never cuts one apart', () => {
+    const [family, heart, flag] = ['👨\u200d👩\u200d👧', '❤\ufe0f', '🇩🇪']
+    const rows = [family, heart, '👍🏽', flag.repeat(9)].map((name, i) => [name, i])
+    expect(terminalTable(['NAME', 'N'], rows, 15).lines).toEqual([
+      'NAME          N',
+      `${family}            0`,
+      `${heart}            1`,
+      '👍🏽            2',
+      `${flag.repeat(3)}…${flag.repeat(2)}   3`,
+    ])
+  })
+
+  it('shortens a cell of a million wide characters', () => {
+    const rows = [[`始${'注'.repeat(1_000_000)}終`, 1]]
+    expect(terminalTable(['NAME', 'N'], rows, 16).lines[1]).toBe('始注注…注注終  1')
   })
 
   it('shortens neither ids nor the last column', () => {

@@ -275,6 +275,8 @@ export const areas: readonly Area[] = [
     packages: {
       node: ['node'],
       commander: ['node'],
+      'jsonc-parser': ['node/cli/io/json-file.ts'],
+      'string-width': ['node/cli/io/text-width.ts'],
       '@peculiar/x509': ['node/cli/local/make-certificates.ts'],
       'reflect-metadata': ['node/cli/local/make-certificates.ts'],
     },

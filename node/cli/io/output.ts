@@ -7,7 +7,7 @@
  */
 import { restoreDigits } from '../../../wire/values/json-digits.ts'
 import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
-import { type Rows, tableLines, terminalTable } from './table.ts'
+import { type Rows, tableLines } from './table.ts'
 import { escapeControls } from './terminal-text.ts'
 
 export class OutputError extends Error {
@@ -108,6 +108,7 @@ export async function printTable(headers: readonly string[], rows: Rows, whole?:
   const { isTTY, columns } = process.stdout
   // A terminal of unknown size has 0 columns.
   if (!isTTY || !columns) return printLine(tableLines(headers, rows).join('\n'))
+  const { terminalTable } = await import('./terminal-table.ts')
   const { lines, isShortened } = terminalTable(headers, rows, columns, whole)
   await printLine(lines.join('\n'))
   if (isShortened) printHint('long values are shortened; --json or a pipe prints them in full')

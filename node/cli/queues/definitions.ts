@@ -8,7 +8,6 @@ import { limits } from '../../../wire/limits.ts'
 import type { Omission } from '../../adapters/amqp/definitions/translate.ts'
 import { digestToken } from '../../auth/passwords.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
-import { readJsonFile } from '../io/config-file.ts'
 import { printJson, printLine, printNote } from '../io/output.ts'
 
 type User = NonNullable<Definitions['users']>[number]
@@ -76,6 +75,7 @@ Without --no-credentials, an export has the hashes of passwords and tokens, so t
 
 /** Returns the file's definitions if they have meshmq's format, and otherwise the JSON in RabbitMQ's. */
 async function readFile(file: string, isExact: boolean, vhost?: string) {
+  const { readJsonFile } = await import('../io/json-file.ts')
   // Of two lists `users`, as a merge may leave them, JSON keeps the second. Pruning would remove the users of the first.
   const json = readJsonFile(file, isExact)
   const { isRabbitFile } = await import('../../adapters/amqp/definitions/translate.ts')

@@ -4,7 +4,7 @@ import { type Task, taskText } from '../../../wire/frameworks/task.ts'
 import { formatBody } from '../io/output.ts'
 import { bodyOf, describeBody, messageAsJson } from '../io/print-message.ts'
 import { type Rows, tableLines } from '../io/table.ts'
-import { escapeControls, oneLine, shorten } from '../io/terminal-text.ts'
+import { escapeControls, oneLine } from '../io/terminal-text.ts'
 
 /** The most terminal columns that a message body or an error takes in the table of `meshmq message ls`. */
 const PREVIEW_WIDTH = 60
@@ -12,11 +12,13 @@ const PREVIEW_WIDTH = 60
 const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE', blocked: 'PUBLISHED' } as const
 
 /** Formats one page of `meshmq message ls` as a table. Each message is one line, also in a pipe. */
-export function listedTable(
+export async function listedTable(
   state: MessageState,
   messages: readonly ListedMessage[],
   tasks: readonly (Task | undefined)[],
-): { headers: string[]; rows: Rows } {
+): Promise<{ headers: string[]; rows: Rows }> {
+  const { shorten } = await import('../io/text-width.ts')
+  const preview = (text: string): string => shorten(escapeControls(endsOf(text)), PREVIEW_WIDTH)
   const isInFlight = state === 'in-flight'
   const rows = messages.map((message, i) => {
     const { id, dueAt, since, timestamp, attempt, client } = message
@@ -88,9 +90,7 @@ function headline(error: LastError | undefined): string {
   return `${error.name === undefined ? '' : `${error.name}: `}${oneLine(error.message)}`
 }
 
-function preview(text: string): string {
-  // The preview shows only the two ends of a long text, so cut out the middle before escaping and measuring it.
-  const ends =
-    text.length > 4 * PREVIEW_WIDTH ? text.slice(0, 2 * PREVIEW_WIDTH) + text.slice(-2 * PREVIEW_WIDTH) : text
-  return shorten(escapeControls(ends), PREVIEW_WIDTH)
+/** A preview shows only the two ends of a long text, so the middle need not be escaped and measured. */
+function endsOf(text: string): string {
+  return text.length > 4 * PREVIEW_WIDTH ? text.slice(0, 2 * PREVIEW_WIDTH) + text.slice(-2 * PREVIEW_WIDTH) : text
 }

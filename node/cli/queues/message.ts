@@ -100,7 +100,7 @@ async function listMessages(name: string, options: ListOptions): Promise<void> {
   })
   if (options.json) return printJson({ messages: messages.map((each, i) => listedAsJson(each, tasks[i])), next })
   if (messages.length === 0) return printLine(`no ${options.state} messages`)
-  const { headers, rows } = listedTable(options.state, messages, tasks)
+  const { headers, rows } = await listedTable(options.state, messages, tasks)
   await printTable(headers, rows, headers.slice(0, 2))
   if (next !== undefined) printNote(`for the next page add --after '${next}'`)
 }

@@ -7,7 +7,7 @@ import { parseDuration, SECOND_MS } from '../io/duration.ts'
 import { printBytes, printJson, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { columnName, sortOption } from '../io/sort-option.ts'
-import { tableLines, terminalTable } from '../io/table.ts'
+import { tableLines } from '../io/table.ts'
 
 interface TopOptions extends SessionOptions {
   readonly sort: keyof typeof columns
@@ -104,7 +104,7 @@ async function watchQueues(options: TopOptions): Promise<void> {
 async function draw(client: Client, options: TopOptions): Promise<void> {
   const width = process.stdout.columns
   try {
-    const lines = linesOf(await fetchSample(client, options), options)
+    const lines = await linesOf(await fetchSample(client, options), options)
     await printBytes(`${CLEAR}${lines.map((line) => line.slice(0, width)).join('\n')}`)
   } catch (error) {
     if (!(error instanceof MeshError) || !error.retryable) throw error
@@ -127,14 +127,14 @@ async function fetchSample(client: Client, { sort, search, limit }: TopOptions):
   return { cluster: history.at(-1), page }
 }
 
-function print(sample: Sample, options: TopOptions): Promise<void> {
+async function print(sample: Sample, options: TopOptions): Promise<void> {
   const { cluster, page } = sample
   if (options.json) return printJson({ at: new Date(), cluster, ...page })
-  return printLine(linesOf(sample, options).join('\n'))
+  return printLine((await linesOf(sample, options)).join('\n'))
 }
 
 /** On a terminal long queue names are shortened, so that the numbers stay in view. */
-function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOptions): string[] {
+async function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOptions): Promise<string[]> {
   const sum =
     cluster === undefined
       ? 'no rates yet'
@@ -145,7 +145,9 @@ function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOpti
   const heads = all.map(({ head }) => head)
   const rows = queues.map((row) => all.map(({ value }) => value(row)))
   const width = process.stdout.isTTY && process.stdout.columns
-  return [title, '', ...(width ? terminalTable(heads, rows, width).lines : tableLines(heads, rows))]
+  if (!width) return [title, '', ...tableLines(heads, rows)]
+  const { terminalTable } = await import('../io/terminal-table.ts')
+  return [title, '', ...terminalTable(heads, rows, width).lines]
 }
 
 /** Returns false as soon as the command has to end. */
