@@ -263,6 +263,8 @@ it('The diff is empty after an import and for a fresh export, and names what the
         const client = await mesh.connect({ logger: false, token: TOKEN })
         for (const [drawn, prune] of steps) {
           const file = JSON.parse(JSON.stringify(drawn))
+          // Pruning would leave the importer only its login and the permission `admin`.
+          file.users = [...(file.users ?? []), { user: 'root', rights: everything }]
           schema.parse(file)
           const made = await checkImport(client, file, prune)
           tried++
