@@ -130,3 +130,19 @@ it('a secret of one character is read as it is', () => {
   writeFileSync(file, 'x')
   expect(readTextFile(file)).toBe('x')
 })
+
+it('Nested options take durations and quoted numbers too', () => {
+  const given = {
+    kafka: { consumerSessionTimeoutMs: '45s', partitions: '4' },
+    bucket: { localBytes: '9', region: '1' },
+  }
+  expect(read(JSON.stringify(given))).toEqual({
+    kafka: { consumerSessionTimeoutMs: 45_000, partitions: 4 },
+    bucket: { localBytes: 9, region: '1' },
+  })
+})
+
+it.each(['{ "issuers": { "a": {} },\n"issuers": { "b": {} } }', '{ "issuers": { "a": {},\n"a": {} } }'])(
+  'A repeated field is refused with its line: %j',
+  (text) => expect(() => read(text)).toThrow(/line 2: .* twice/),
+)
