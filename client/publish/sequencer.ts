@@ -25,7 +25,7 @@ import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import { limits, outcomeFlow } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
-import { meshErrorOf } from '../base/errors.ts'
+import { meshErrorOf, unencodable } from '../base/errors.ts'
 import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
@@ -241,7 +241,7 @@ export class Sequencer {
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
       else if (item.builder !== undefined) this.#sendFrame(this.#transactionFrame(item, item.builder), send)
-      else if (item.command !== undefined) this.#sendFrame(this.#controlFrame(item), send)
+      else if (item.command !== undefined) this.#sendCommand(item, send)
       else this.#sendFrame(this.#publishFrame(isCopied), send)
     }
   }
@@ -424,10 +424,19 @@ export class Sequencer {
     return { first, items: item.parts!, bytes, isControl: false, isTransaction: true, completed: 0 }
   }
 
-  #controlFrame(item: Outgoing): SentFrame {
-    const first = this.#lastSequence + 1
-    const bytes = this.#encodeCommand(item, first)
-    return { first, items: [this.#unsent.shift()!], bytes, isControl: true, completed: 0 }
+  #sendCommand(item: Outgoing, send: (frame: Uint8Array) => void): void {
+    const [first, retained] = [this.#lastSequence + 1, this.#retained]
+    let bytes: Uint8Array
+    this.#unsent.shift()
+    try {
+      bytes = this.#encodeCommand(item, first)
+    } catch (cause) {
+      // No frame has reported these outcomes as seen.
+      this.#retained = retained
+      this.#giveUp(item, 0, unencodable(item.command!.type, cause))
+      return this.#resolveBarriers()
+    }
+    this.#sendFrame({ first, items: [item], bytes, isControl: true, completed: 0 }, send)
   }
 
   #stamp(sequence: number) {

@@ -22,7 +22,7 @@ import { checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
 import { Deadlines } from '../base/deadlines.ts'
-import { meshErrorOf } from '../base/errors.ts'
+import { meshErrorOf, unencodable } from '../base/errors.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
@@ -216,7 +216,8 @@ export class Requester {
         }
         this.#openQueries.add(query.id)
       }
-      send(encodeSessionFrame(FrameKind.query, query))
+      const frame = this.#encodeQuery(query)
+      if (frame !== undefined) send(frame)
     }
     if (this.#unsentRequests.length === 0) return
     const requests = this.#unsentRequests
@@ -224,6 +225,14 @@ export class Requester {
     for (const rows of splitIntoFrames(requests, requestBytes)) {
       const waiting = rows.filter(([number]) => this.#markSent(number))
       if (waiting.length > 0) send(encodeRowFrame(FrameKind.request, this.#withWithdrawn(waiting)))
+    }
+  }
+
+  #encodeQuery(query: Query): Uint8Array | undefined {
+    try {
+      return encodeSessionFrame(FrameKind.query, query)
+    } catch (cause) {
+      return void this.#take(query.id)?.reject(unencodable(`query of ${query.what}`, cause))
     }
   }
 
