@@ -52,6 +52,8 @@ export interface BackupInfo {
   /** When the backup was made, by the wall clock, milliseconds. */
   readonly madeAtMs: number
   readonly release: string
+  /** Tells apart the clusters that were restored from one backup, which have the same id. Since machine version 10. */
+  readonly restoredAtMs?: number | undefined
   /**
    * Set if the backup refers to objects in the bucket instead of containing the offloaded segments. Since backup format
    * 3. Format 4 may still contain some of those segments.

@@ -3,10 +3,13 @@ import { decodeMembership } from '../../raft/index.ts'
 import type { BackupInfo } from './format.ts'
 import { readBackup } from './read-backup.ts'
 
-/** Reads the first record of `source`. The returned `parts` are the whole backup. The caller closes `source`. */
-export async function peekClusterId(
+/**
+ * Reads the first record of `source`. `clusterName` is the cluster's id, and for a restored cluster also the time of
+ * its start. The returned `parts` are the whole backup. The caller closes `source`.
+ */
+export async function peekCluster(
   source: AsyncGenerator<Uint8Array, void>,
-): Promise<{ readonly clusterId: string; readonly parts: AsyncIterable<Uint8Array> }> {
+): Promise<{ readonly clusterName: string; readonly parts: AsyncIterable<Uint8Array> }> {
   const seen: Uint8Array[] = []
   async function* head(): AsyncGenerator<Uint8Array> {
     for (let next = await source.next(); !next.done; next = await source.next()) {
@@ -19,6 +22,8 @@ export async function peekClusterId(
     yield* source
   }
   const { value } = await readBackup({ name: 'the backup', parts: head() }).next()
-  const { membership } = JSON.parse(value.body.toString()) as BackupInfo
-  return { clusterId: decodeMembership(Buffer.from(membership, 'base64')).clusterId, parts: whole() }
+  const { membership, restoredAtMs } = JSON.parse(value.body.toString()) as BackupInfo
+  const { clusterId } = decodeMembership(Buffer.from(membership, 'base64'))
+  const clusterName = restoredAtMs === undefined ? clusterId : `${clusterId}-restored${Math.floor(restoredAtMs)}`
+  return { clusterName, parts: whole() }
 }

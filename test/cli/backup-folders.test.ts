@@ -63,6 +63,17 @@ it.each(['bucket', 'folder'])('--keep deletes only older backups of this cluster
   expect(names()).toEqual([...others.toSpliced(1, 1), second, referring].sort())
 })
 
+it('--keep reports a backup that it cannot delete, deletes the others, and succeeds', async () => {
+  const { cli, faults, nameOf, objects } = await setUp()
+  for (const year of [2002, 2003]) objects.set(`b/${nameOf(year)}`, { bytes: Buffer.from('old') })
+  faults.delete = [fails(403, 'AccessDenied')]
+  const { code, stdout, stderr } = await cli('backup', 's3://acme/b/', '--keep', '1', '--json')
+  const { file, notDeleted } = JSON.parse(stdout)
+  expect([code, notDeleted]).toEqual([0, [`s3://acme/b/${nameOf(2001)}`]])
+  expect(stderr).toContain('AccessDenied')
+  expect([...objects.keys()].map((key) => `s3://acme/${key}`)).toEqual([...notDeleted, file])
+})
+
 it('a folder is created, and loses the temporary files of killed backups', async () => {
   const { cli, nameOf } = await setUp()
   const folder = path.join(testFolder(), 'new', path.sep)
@@ -143,11 +154,12 @@ it.each(['bucket', 'folder'])('a failed verification leaves nothing in the %s, a
   expect(readdirSync(folder)).toEqual([nameOf(2001)])
 })
 
-it('credentials that cannot list make a backup, but --keep then fails', async () => {
+it('credentials that cannot list make a backup, and --keep reports the folder', async () => {
   const { cli, faults, objects } = await setUp()
   faults.list = Array(9).fill(fails(403, 'AccessDenied'))
-  expect(await cli('backup', 's3://acme/b/', '--keep', '1')).toMatchObject({
-    code: 1,
+  expect(await cli('backup', 's3://acme/b/', '--keep', '1', '--json')).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/"notDeleted": ?\[\s*"s3:\/\/acme\/b\/"/),
     stderr: expect.stringMatching(/the backup is complete, but older ones were not deleted.*AccessDenied/),
   })
   expect(objects.size).toBe(2)

@@ -41,9 +41,9 @@ export class BackupSeries {
   /** The time in the name of the new backup. */
   #newMs = Math.floor(Date.now() / 1_000) * 1_000
 
-  constructor(folder: BackupFolder, clusterId: string, refers: boolean, stop: AbortSignal) {
+  constructor(folder: BackupFolder, clusterName: string, refers: boolean, stop: AbortSignal) {
     this.#folder = folder
-    this.#start = `${START}${clusterId}-`
+    this.#start = `${START}${clusterName}-`
     this.#end = refers ? '.referring.backup' : '.backup'
     this.#stop = stop
   }
@@ -57,15 +57,24 @@ export class BackupSeries {
   }
 
   /**
-   * Deletes older backups, the oldest first, so that `keep` remain with the new one. Yields the path of each. Backups
-   * with a later time, as from a wrong clock, are neither counted nor deleted.
+   * Deletes older backups, the oldest first, so that `keep` remain with the new one. Yields the path of each, with the
+   * error if it remains, or that of the folder if it cannot be listed. Backups with a later time, as from a wrong clock,
+   * are neither counted nor deleted.
    */
-  async *prune(keep: number): AsyncGenerator<string> {
-    const older = (await this.#times()).filter((ms) => ms < this.#newMs).sort((a, b) => a - b)
+  async *prune(keep: number): AsyncGenerator<{ readonly path: string; readonly error?: unknown }> {
+    let older: number[] = []
+    try {
+      older = (await this.#times()).filter((ms) => ms < this.#newMs).sort((a, b) => a - b)
+    } catch (error) {
+      yield { path: this.#folder.pathOf(''), error }
+    }
     for (const ms of older.slice(0, Math.max(0, older.length - (keep - 1)))) {
       this.#stop.throwIfAborted()
-      await this.#folder.remove(this.#nameAt(ms), this.#stop)
-      yield this.#folder.pathOf(this.#nameAt(ms))
+      const path = this.#folder.pathOf(this.#nameAt(ms))
+      yield await this.#folder.remove(this.#nameAt(ms), this.#stop).then(
+        () => ({ path }),
+        (error: unknown) => ({ path, error }),
+      )
     }
   }
 

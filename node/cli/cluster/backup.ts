@@ -55,7 +55,7 @@ export function addBackupCommand(program: Command): void {
     .option('--accept-loss', 'back up the remaining messages if some are damaged or missing, on disk or in the bucket')
     .option(
       '--json',
-      'print a JSON object: file, bytes, and where they apply streams, streamMessages, refersTo and missingMessages',
+      'print a JSON object: file, bytes, and where they apply streams, streamMessages, refersTo, missingMessages and notDeleted',
     )
     .addHelpText(
       'after',
@@ -85,9 +85,9 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
     let parts: AsyncIterable<Uint8Array> = source
     try {
       if (!('write' in destination)) {
-        const peeked = await (await import('../../backup/peek.ts')).peekClusterId(source)
+        const peeked = await (await import('../../backup/peek.ts')).peekCluster(source)
         parts = peeked.parts
-        series = new BackupSeries(destination, peeked.clusterId, refer, stop)
+        series = new BackupSeries(destination, peeked.clusterName, refer, stop)
         out = await series.create()
       }
       bytes = await write(parts, out!, stop, async (written) => {
@@ -115,8 +115,12 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
     await out?.abandon()
     throw error
   }
-  await printReport(out!, bytes, verification!, options)
-  if (keep !== undefined) await deleteOlder(series!, keep)
+  const notDeleted: string[] = []
+  try {
+    if (keep !== undefined) await deleteOlder(series!, keep, notDeleted)
+  } finally {
+    await printReport(out!, bytes, verification!, notDeleted, options)
+  }
 }
 
 /** Returns a folder if the backup gets a generated name, and otherwise the open output. */
@@ -138,12 +142,15 @@ async function recordTime(client: Client, stop: AbortSignal): Promise<void> {
   }
 }
 
-async function deleteOlder(series: BackupSeries, keep: number): Promise<void> {
-  try {
-    for await (const path of series.prune(keep)) printNote(`deleted ${path}`)
-  } catch (cause) {
-    if (cause instanceof Interruption) throw cause
-    throw new MeshError('Precondition', 'the backup is complete, but older ones were not deleted', { cause })
+/** A failure is only reported. A scheduler would repeat a failed command, and each repetition would displace a backup. */
+async function deleteOlder(series: BackupSeries, keep: number, notDeleted: string[]): Promise<void> {
+  for await (const { path, error } of series.prune(keep)) {
+    if (error instanceof Interruption) throw error
+    if (error === undefined) printNote(`deleted ${path}`)
+    else {
+      notDeleted.push(path)
+      printNote(`the backup is complete, but older ones were not deleted: ${path}: ${errorText(error)}`)
+    }
   }
 }
 
@@ -151,6 +158,7 @@ async function printReport(
   out: BackupOutput,
   bytes: number,
   verification: BackupVerification,
+  notDeleted: readonly string[],
   { data, json }: BackupOptions,
 ): Promise<void> {
   const file = out.path
@@ -167,6 +175,7 @@ async function printReport(
     ...found,
     ...(missingEntries > 0 && { missingEntries }),
     ...(!isStateVerified && { isStateVerified }),
+    ...(notDeleted.length > 0 && { notDeleted }),
   }
   const inStreams = streams === undefined ? '' : `, including ${streamMessages} messages in ${streams} streams`
   if (!out.isStdout) await (json ? printJson(report) : printLine(`${file}: ${bytes} bytes${inStreams}`))
