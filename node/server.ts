@@ -6,6 +6,7 @@
 import { customAlphabet, nanoid } from 'nanoid'
 import { type Client, type ConnectOptions, connectWith } from '../client/index.ts'
 import { MeshError } from '../wire/errors.ts'
+import { Protocol } from '../wire/model/protocol-defaults.ts'
 import { adapterContextOf } from './adapter-context.ts'
 import { adapters as builtInAdapters } from './adapters/list.ts'
 import type { AdapterList, OptionsOfAdapters } from './adapters/shared/adapter.ts'
@@ -366,7 +367,9 @@ export class Node {
           methodsFor,
           serve(request, credentials, address) {
             const remote = { address, protocol: 'amqp', bufferedBytes: 0, onDrain: () => () => {} }
-            return serve(services, () => connectAsCaller(services, credentials, 'management API', remote), request)
+            // RabbitMQ's tools are AMQP clients to the rules that tell protocols apart.
+            const amqpRemote = Object.assign(remote, { protocol: Protocol.amqp })
+            return serve(services, () => connectAsCaller(services, credentials, 'management API', amqpRemote), request)
           },
         }
       },

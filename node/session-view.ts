@@ -12,6 +12,7 @@ import type { PublicFacts, SessionView, ViewMember } from './adapters/shared/ses
 import { systemClock } from './base/clock.ts'
 import { inSlices } from './base/time-slice.ts'
 import type { NodeCore } from './core/core.ts'
+import { useOf } from './gateway/queries/use.ts'
 
 /**
  * For each method of the session's view, the permissions that allow calling it. The user needs one of them for the name
@@ -25,7 +26,7 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   needsRenewal: ['read'],
   // These two guard deletions, so they serve every user who may delete.
   hasBlockedPops: ['delete', 'manage'],
-  hasOtherReaders: ['delete stream', 'manage'],
+  useOfStream: ['delete stream', 'manage'],
   sharedQueueNames: ['see'],
   keepsDeadLetters: ['see'],
   deadLetterSources: ['see'],
@@ -95,7 +96,7 @@ export function publicFactsOf(machine: NodeCore['replica']['machine']): PublicFa
   }
 }
 
-export function sessionViewOf({ gateway, replica }: NodeCore, id: number): SessionView {
+export function sessionViewOf({ gateway, replica, members }: NodeCore, id: number): SessionView {
   const { machine } = replica
   const { queues, streams, routing, consumerGroups } = machine
   const { reads } = gateway
@@ -144,11 +145,8 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     needsRenewal: lookup('needsRenewal', (name) => queues.needsRenewal(name, replica.wallNow())),
     hasBlockedPops: (name) =>
       queues.kindOf(name) === 'queue' && queues.blockedPopsOn(name) > 0 && allows('hasBlockedPops', name),
-    hasOtherReaders: async (name) => {
-      const stream = lookup('hasOtherReaders', streams.idOf)(name)
-      if (stream === undefined) return false
-      return (await filterInSlices(machine.health.streamReaders(stream), (each) => each?.isAmqp === false)).length > 0
-    },
+    useOfStream: async (name) =>
+      lookup('useOfStream', streams.idOf)(name) === undefined ? undefined : await useOf(machine, members, name),
     sharedQueueNames: async (prefix) => {
       // The names are collected in a set, since the scan returns a queue twice if it is deleted and created again
       // meanwhile.
@@ -176,7 +174,13 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
     streamInfo: read('streamInfo', (name, wallMs?: number) => reads.streams.infoAt(name, wallMs)),
     partition: lookup('partition', streams.partition),
     readablePartition: lookup('readablePartition', streams.partition),
-    watchStream: (name, onChange) => (allows('watchStream', name) ? reads.partitions.watch(name, onChange) : () => {}),
+    watchStream: (name, onChange) => {
+      if (!allows('watchStream', name)) return () => {}
+      const ends = [reads.partitions.watch(name, onChange), reads.streams.followers.begin(streams.idOf(name) ?? 0)]
+      return () => {
+        for (const end of ends.splice(0)) end()
+      }
+    },
     readStream: async (name, cursor) =>
       await reads.readStream(check('readStream', name), name, cursor, () => check('readStream', name)),
     readPartition: async (wanted) => {
@@ -205,8 +209,8 @@ export function sessionViewOf({ gateway, replica }: NodeCore, id: number): Sessi
       }
     },
     describeKey: lookup('describeKey', (name) => machine.redis.describe(name)),
-    scanKeys(database, from, count) {
-      const { names, cursor } = machine.redis.scan(database, from, count)
+    scanKeys(database, from, count, withSpared) {
+      const { names, cursor } = machine.redis.scan(database, from, count, withSpared)
       return { names: names.filter((name) => allows('scanKeys', name)), cursor }
     },
     whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),

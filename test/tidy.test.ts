@@ -203,7 +203,7 @@ describe('the documents', () => {
       const columns = sections.get(section)?.columns
       if (columns === undefined) continue
       // The list of columns ends at the first period. A column's note names its first machine version, if it has one.
-      const listed = documented[i]![2]!.split('. ')[0]!.matchAll(/(\w+)(?: \((?:since (\d))?[^)]*\))?/g)
+      const listed = documented[i]![2]!.split('. ')[0]!.matchAll(/(\w+)(?: \((?:since (\d+))?[^)]*\))?/g)
       expect(
         Array.from(listed, ([, name, since]) => [name, since && Number(since)]),
         `section ${section}`,

@@ -3,4 +3,7 @@
  * look here before they use one, since a cluster keeps its version until its upgrade is finalized. The state machine has
  * its own table, in node/machine/base/rules.ts.
  */
-export const featureVersions = {} as const satisfies Record<string, number>
+export const featureVersions = {
+  /** The state machine decides `ifUnused` for all protocols, and members tell which streams their clients follow. */
+  sharedUse: 10,
+} as const satisfies Record<string, number>

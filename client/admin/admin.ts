@@ -310,6 +310,15 @@ export class Admin {
     return changeProtection(this.#session, this.#settings, 'unprotect', pattern, options)
   }
 
+  /**
+   * Says how a queue or stream is in use, as in `it has consumers`, or resolves with undefined. Pruning and AMQP's
+   * `if-unused` spare what is in use. Requires the permission `observe`.
+   */
+  async useOf(name: string, options?: CallOptions): Promise<string | undefined> {
+    const signal = rejectUnknown('useOf', options)
+    return (await this.#session.requests.query('use', { name, consistent: true }, { signal })) ?? undefined
+  }
+
   /** Lists the protected patterns, sorted. Requires the permission `observe`. */
   protectedPatterns(options?: CallOptions): Promise<string[]> {
     return listProtectedPatterns(this.#session, options)

@@ -40,8 +40,8 @@ const unset: { readonly [Kind in DefinitionKind]?: Fields } = {
     config: '',
   },
   exchange: { durable: true, autoDelete: false, internal: false, delayed: false, deduplicates: false },
-  policy: { applyTo: 'all', priority: 0, amqpOnly: false },
-  'operator policy': { applyTo: 'all', priority: 0, amqpOnly: false },
+  policy: { applyTo: 'all', priority: 0, amqpOnly: true },
+  'operator policy': { applyTo: 'all', priority: 0, amqpOnly: true },
   schedule: { timeZone: 'UTC', missed: 'last' },
 }
 

@@ -12,6 +12,7 @@ import { Failure, Nothing } from '../parts/notice.tsx'
 import { ProtectedBadge, useProtection } from '../parts/protection.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { Time } from '../parts/time.tsx'
+import { UseWarning } from '../parts/use-warning.tsx'
 import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
@@ -70,7 +71,9 @@ function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<Stre
     return `The stream ${name} is deleted.`
   }
   const question = `Permanently deletes ${name} with ${counted(messages + delayed, 'message')}, and its groups. Its readers fail.`
-  return <Action label="Delete stream" isDangerous question={question} run={remove} />
+  return (
+    <Action label="Delete stream" isDangerous question={question} fields={<UseWarning name={name} />} run={remove} />
+  )
 }
 
 function Contents({ route, stream }: StreamProps) {

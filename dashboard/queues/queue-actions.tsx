@@ -7,6 +7,7 @@ import { counted } from '../format.ts'
 import { SendToQueue } from '../messages/publish.tsx'
 import { Action } from '../parts/action.tsx'
 import { TextField } from '../parts/fields.tsx'
+import { UseWarning } from '../parts/use-warning.tsx'
 import { useMay } from '../permissions.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
@@ -87,6 +88,7 @@ export function QueueActions({ queue: stats, isProtected, refresh }: QueueAction
           label="Delete queue"
           isDangerous
           question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled + blocked, 'message')}, and cancels ${counted(consumers, 'consumer')}.${flowNote}`}
+          fields={<UseWarning name={name} />}
           run={remove}
         />
       )}

@@ -11,7 +11,6 @@
  */
 
 import type { Entry, LogIndex } from '../../raft/index.ts'
-import type { MemberQuery } from '../../wire/model/management/member.ts'
 import {
   type BucketQuery,
   FETCH_BYTES_MAX,
@@ -19,6 +18,7 @@ import {
   type FetchQuery,
   type FetchResponse,
 } from '../peers/fetch-codec.ts'
+import type { MemberQuery } from '../peers/member-query.ts'
 import { DamagedCheckpointError } from '../storage/errors.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'

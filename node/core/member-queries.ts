@@ -2,8 +2,9 @@
 
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
-import type { MemberAnswers, MemberQuery, NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
+import type { NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import { describeIdentity } from '../auth/identity.ts'
 import { inSlices } from '../base/time-slice.ts'
@@ -13,6 +14,7 @@ import { formatHostPort } from '../config/address.ts'
 import type { ClientSession } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Members } from '../gateway/queries/listings.ts'
+import type { MemberAnswers, MemberQuery } from '../peers/member-query.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /** How many times a query is sent to a member that does not answer. */
@@ -26,7 +28,7 @@ export interface MemberQueriesOptions {
   readonly own: string
   readonly clock: Clock
   readonly replica: Pick<Replica, 'machine' | 'membership'>
-  readonly gateway: Pick<Gateway, 'session' | 'allSessions' | 'closeConnection'>
+  readonly gateway: Pick<Gateway, 'session' | 'allSessions' | 'closeConnection' | 'reads'>
   readonly client: Pick<FetchClient, 'request'>
   readonly isConnected: (peer: string) => boolean
   readonly describeProcess: (() => NodeResources['process']) | undefined
@@ -71,6 +73,13 @@ export class MemberQueries implements Members {
     if (text === '' || text.length > ADDRESS_CHARS_MAX) return new Set()
     const answers = await Promise.all(this.#members.map((node) => this.#ask(node, { kind: 'search', text })))
     return new Set(answers.flatMap((sessions) => sessions ?? []))
+  }
+
+  async followed(streams: readonly number[]): Promise<number[]> {
+    const { own, replica } = this.#options
+    const nodes = replica.machine.version >= featureVersions.sharedUse ? this.#members : [own]
+    const answers = await Promise.all(nodes.map((node) => this.#ask(node, { kind: 'followed', streams })))
+    return answers.flatMap((followed) => followed ?? [])
   }
 
   async close(session: number): Promise<void> {
@@ -130,6 +139,8 @@ export class MemberQueries implements Members {
         })
         return found
       }
+      case 'followed':
+        return query.streams.filter((stream) => gateway.reads.streams.followers.has(stream))
       case 'redisClients':
         return this.#listRedisClients?.(query.user) ?? ''
       case 'scriptDigest':

@@ -7,10 +7,12 @@
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import { isRemoval } from '../../wire/frames/control.ts'
 import { clusterLimits, LIMIT_NAMES } from '../../wire/model/cluster-limits.ts'
+import { settingText } from './base/setting-text.ts'
+import { clientOf, forwardingOf, inUseText, type Source, sourcesOf, sourceText } from './commands/deletion/in-use.ts'
+import { strictQueueRejection, strictStreamRejection } from './commands/deletion/strict-deletion.ts'
 import { applyIfAllowed } from './commands/permissions.ts'
-import { invalid } from './commands/result.ts'
+import { invalid, precondition } from './commands/result.ts'
 import { declareStream } from './commands/streams/streams.ts'
-import { strictQueueRejection, strictStreamRejection } from './commands/strict-deletion.ts'
 import { commandOf } from './commands/table.ts'
 import { type Fields, readFields } from './entry/msgpack-reader.ts'
 import { addTopicBinding, changeSettings } from './lifecycle/queues.ts'
@@ -25,6 +27,10 @@ export class DryRun {
   readonly #copy = createState()
   readonly #live: State
   readonly #session: Session
+  /** The sources that led to a pruned object, each with its route at that time. */
+  readonly #sources = new Map<Source, { readonly route: string; readonly problem: string }>()
+  /** The names of the pruned streams, by their ids in the live state. */
+  readonly prunedStreams = new Map<number, string>()
 
   private constructor(live: State, { id, name, user, isTrusted }: Session) {
     this.#live = live
@@ -69,6 +75,7 @@ export class DryRun {
     context.frame = 0
     const row = commandOf(this.#copy, fields?.type)
     if (fields === undefined || !row?.dryRun) return invalid('no such command in a dry run')
+    this.#recordSources(fields)
     const result = applyIfAllowed(row, context, this.#session, fields)
     if (result === undefined || !('code' in result)) return this.#useRejection(fields)
     return result.code === 'NotFound' && isRemoval(fields.type as string) ? undefined : result
@@ -80,7 +87,30 @@ export class DryRun {
     const live = this.#live
     const target = type === 'deleteQueue' ? live.queues.get(queue as string) : live.streams.get(stream as string)
     if (target === undefined) return undefined
-    return target instanceof Queue ? strictQueueRejection(live, target) : strictStreamRejection(live, target)
+    if (!(target instanceof Queue)) this.prunedStreams.set(target.id, target.name)
+    const rejection = target instanceof Queue ? strictQueueRejection(live, target) : strictStreamRejection(live, target)
+    const use = clientOf(live, target, { workUnits: 0 })
+    return rejection ?? (use === undefined ? undefined : precondition(inUseText(target, use)))
+  }
+
+  #recordSources({ type, strict, ifUnused, queue, stream, exchange }: Fields): void {
+    const copy = this.#copy
+    const table = type === 'deleteExchange' ? copy.exchanges : type === 'deleteQueue' ? copy.queues : copy.streams
+    const target = (strict ?? ifUnused) === true ? table.get((queue ?? stream ?? exchange) as string) : undefined
+    for (const source of target === undefined ? [] : sourcesOf(copy, target, copy)) {
+      const route = settingText(forwardingOf(copy, source))
+      this.#sources.set(source, { route, problem: inUseText(target!, sourceText(source)) })
+    }
+  }
+
+  /** Call it after the last command. Names a pruned object whose source has neither been pruned nor redirected. */
+  danglingRoute(): string | undefined {
+    const copy = this.#copy
+    for (const [source, { route, problem }] of this.#sources) {
+      const remains = (source instanceof Queue ? copy.queues : copy.exchanges).get(source.name) === source
+      if (remains && settingText(forwardingOf(copy, source)) === route) return problem
+    }
+    return undefined
   }
 }
 
@@ -101,8 +131,8 @@ function* copyQueues(
   copy: State,
   ownerFor: (owner: Session) => Session,
 ): Generator<undefined> {
-  for (const { id, name, durable, owner, creator, defaults } of queues) {
-    const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator, defaults })
+  for (const { id, name, durable, owner, creator, defaults, policies } of queues) {
+    const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator, defaults, policies })
     copy.queues.set(name, queue)
     copy.users.queues.add(creator, 1)
     yield
@@ -155,6 +185,7 @@ function* copyExchanges(state: State, { exchanges: copies, queues, streams }: St
   for (const [name, metadata] of state.exchanges.virtualHostMetadata) copies.virtualHostMetadata.set(name, metadata)
   for (const each of exchanges) {
     if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
+    copies.get(each.name)!.policies = each.policies
     copies.setProtocol(copies.get(each.name)!, each.protocol, each.protocolBytes)
   }
   for (const { name, bindings } of exchanges) {

@@ -40,6 +40,7 @@ import { endConsumer } from './lifecycle/consumers.ts'
 import { setMemoryLevel } from './lifecycle/memory-alarm.ts'
 import { beginMigration } from './lifecycle/migration.ts'
 import { forgetObjects } from './lifecycle/offloading.ts'
+import { restrictExistingPolicies } from './lifecycle/policies.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { deferRechecks } from './lifecycle/revocation.ts'
 import { closeSession } from './lifecycle/sessions.ts'
@@ -200,6 +201,7 @@ export class Machine {
     }
     if (state.rules.resumesFlows && !previous.resumesFlows) reopenReturnedJobs(state)
     if (state.rules.hasResidentKeys && !previous.hasResidentKeys) raiseDefaultLimits(state)
+    if (state.rules.sparesOtherProtocols && !previous.sparesOtherProtocols) restrictExistingPolicies(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder

@@ -19,7 +19,7 @@ import {
   initProducerId,
   txnOffsetCommit,
 } from './kafka/commands/producers.ts'
-import { kafkaGroupSource } from './kafka/group-view.ts'
+import { hasKafkaGroups, kafkaGroupSource } from './kafka/group-view.ts'
 import { kafkaLags } from './kafka/lag.ts'
 import { deleteGroup } from './kafka/rules/group-lifecycle.ts'
 import { expireProducers } from './kafka/rules/idempotence.ts'
@@ -142,6 +142,7 @@ export function createState(): State {
     resident: new ResidentState(),
     frameworks: new FrameworkState(),
     hasKafkaOffsets: ({ name }) => [...kafka.consumerGroups.byName.values()].some(({ offsets }) => offsets.has(name)),
+    hasKafkaGroups,
     usage: {
       redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,
       redisConsumers: (user) => redis.byCreator.get(user)?.consumers ?? 0,

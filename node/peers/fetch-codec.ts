@@ -18,8 +18,8 @@
 import { type Entry, isEntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import type { BucketMember } from '../../wire/model/management/bucket.ts'
-import type { MemberQuery } from '../../wire/model/management/member.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
+import type { MemberQuery } from './member-query.ts'
 import { count } from './request-codec.ts'
 
 /** The maximum number of log entries that one query to a peer may name. */
@@ -154,11 +154,12 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
 }
 
 function readMemberQuery(value: unknown): MemberQuery {
-  const { kind, sessions, text, session, epoch, user, clusterId, index } = (value ?? {}) as Readonly<
+  const { kind, sessions, streams, text, session, epoch, user, clusterId, index } = (value ?? {}) as Readonly<
     Record<string, unknown>
   >
   if (kind === 'resources') return { kind }
   if (kind === 'describe') return { kind, sessions: list(sessions).map(count) }
+  if (kind === 'followed') return { kind, streams: list(streams).map(count) }
   if (kind === 'search' && typeof text === 'string') return { kind, text }
   if (kind === 'redisClients' && (user === null || typeof user === 'string')) return { kind, user }
   if (kind === 'scriptDigest' && typeof clusterId === 'string') return { kind, clusterId, index: count(index) }

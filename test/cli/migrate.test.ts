@@ -83,10 +83,9 @@ it('--replace spares the queues of other protocols', async () => {
   await from.set('ours', 1)
   const warnings = async (...flags: string[]) => (await migrate(from, to, '--dry-run', ...flags)).stdout
   expect(await warnings()).toContain('--replace keeps 1 queues and streams of other protocols')
-  expect(await warnings('--replace', '--match', '*s')).toMatch(
-    /deletes 1 queues .* other protocols, such as "invoices"/,
-  )
+  expect(await warnings('--replace', '--match', '*s')).toMatch(/keeps 1 queues .* other protocols, such as "invoices"/)
   expect(await warnings('--replace', '--match', 'o*')).not.toContain('other protocols')
+  await migrate(from, to, '--replace', '--match', '*s')
   const { stdout, stderr } = await migrate(from, to, '--replace')
   expect(stdout).toContain('"invoices": it is missing at the source')
   expect(stderr).toMatch(/1 keys differ: .* other protocols/)

@@ -103,6 +103,7 @@ describe('the settings of a stream', () => {
   it.each([
     ['declare orders', /needs a retention/],
     ['retention orders --forever --max-age 1d', /cannot be used with/],
+    ['retention orders --max-age 7 --yes', /needs a unit/],
     ['declare orders --max-bytes 5G', /must be a size/],
     ['read orders --from new --offset 1', /cannot be used with/],
     ['read orders --offset 1,x', /must be a whole number/],

@@ -29,6 +29,7 @@ it('queue declare takes the flags of stream declare, and a flag for each setting
     ['--max-age 1h ttlMs=2h', 'ttlMs is given twice'],
     ['--max-count 7', 'overflow'],
     ['--max-age soon', 'duration'],
+    ['--max-age 7', 'needs a unit, as in 7d'],
     ['--bind=', 'pattern'],
   ])
     expect((await cli(`queue declare wrong ${wrong}`)).stderr).toContain(error)

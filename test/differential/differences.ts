@@ -24,6 +24,11 @@ interface Difference {
 
 export const differences: readonly Difference[] = [
   {
+    // Whether another connection holds a message of the queue cannot be told from this channel's history.
+    title: '`if-unused` keeps more queues',
+    excludes: (action) => isMethod(action, 'queue.delete') && action.method.ifUnused,
+  },
+  {
     // RabbitMQ applies the parts one by one: a full queue rejects only some, and it delivers between them.
     title: 'Transactions are atomic',
     excludes: (action, { history, queues, consumers }) => {

@@ -205,7 +205,7 @@ describe('pruning', () => {
   })
 
   it('is refused if it uncovers the stricter limits that a policy has hidden', async () => {
-    const policy = { virtualHost: 'shop', pattern: '^[qs]$' }
+    const policy = { virtualHost: 'shop', pattern: '^[qs]$', amqpOnly: false }
     const file = {
       virtualHosts: ['shop'],
       queues: [{ queue: 'shop.q' }, { queue: 'shop.other' }, { queue: 'q' }],

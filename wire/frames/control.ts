@@ -101,7 +101,7 @@ export type ControlCommand =
       readonly settings: SettingChanges | null
     }
   /**
-   * Deletes the queue. With `ifUnused` the command fails if the queue has consumers, and with `ifEmpty` if it has
+   * Deletes the queue. With `ifUnused` the command fails if the queue is in use, and with `ifEmpty` if it has
    * waiting messages. Both options exist since machine version 4. With `strict` (since version 9), it fails if the
    * queue has a message in any state, a consumer or a waiting receive.
    *
@@ -360,6 +360,8 @@ export type ControlCommand =
       readonly stream: string
       readonly ifEmpty?: boolean
       readonly ifLatest?: boolean
+      /** The command fails if the stream is in use. Since machine version 10. */
+      readonly ifUnused?: boolean
       /** The command fails if the stream has messages, groups or registered readers. Since machine version 9. */
       readonly strict?: boolean
       /**

@@ -75,6 +75,8 @@ export interface QueryTypes {
   storeValue: [{ readonly key?: string }, StoredValue | null]
   /** Lists a store's keys. `search` is a key prefix, and `offset` is the `next` of the previous answer. */
   storeKeys: [{ readonly search?: string; readonly offset?: number }, StoreKeys]
+  /** Says how the queue or stream is in use. Null if it is not. */
+  use: [Record<never, never>, string | null]
   /** Lists Kafka and Redis groups. Each item has one group's stats for some or all of its streams. */
   consumerGroups: [Paging, Listing<ConsumerGroupStats[]>]
   groupPage: [SortedPaging, GroupPage]

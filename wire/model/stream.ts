@@ -46,12 +46,6 @@ export function replacedStreamText(name: string): string {
   return `the stream '${name}' was created again or restored, so its offsets have changed`
 }
 
-/**
- * The default of Kafka's `segment.ms` in a compacted topic. If the topic sets no compaction timing, a replaced record
- * is also kept for at least this long, so that consumers with little lag see every update.
- */
-export const CLEANING_DELAY_MS = 300_000
-
 /** The messages that one partition of a stream holds. */
 export interface PartitionStats {
   /** The offset of the oldest message. It equals `next` if the partition is empty. */

@@ -99,8 +99,8 @@ export interface SessionView {
   streamMetadata(name: string): StreamMetadata | undefined
   allStreamMetadata(): StreamMetadata[]
   streamCounts(name: string): StreamCounts | undefined
-  /** Whether the stream has a group, even one without members, or a registered reader that is no AMQP consumer. */
-  hasOtherReaders(stream: string): Promise<boolean>
+  /** Says how the stream is in use at any node, or resolves with undefined. Call it after `cluster.catchUp`. */
+  useOfStream(stream: string): Promise<string | undefined>
   /**
    * Describes a stream as the SDK's statistics do. For a compacted stream, only each key's current value is counted.
    */
@@ -151,7 +151,12 @@ export interface SessionView {
   transaction(id: string | number): TransactionDetails | undefined
 
   describeKey(name: string): KeyDescription | undefined
-  scanKeys(database: number, cursor: number, count: number): { names: readonly string[]; cursor: number }
+  scanKeys(
+    database: number,
+    cursor: number,
+    count: number,
+    withSpared?: boolean,
+  ): { names: readonly string[]; cursor: number }
   /**
    * If the name belongs to a queue or stream that Redis cannot use, returns a description of it for an error message.
    */

@@ -42,6 +42,12 @@ export function parseDuration(leastMs: number, mostMs: number, bare: 'millisecon
   }
 }
 
+/** Refuses an age without a unit. People mean days by `7`, and as milliseconds it would delete all messages. */
+export function withUnit(age: string): string {
+  if (/^\d+$/.test(age)) throw new InvalidArgumentError(`It needs a unit, as in ${age}d, ${age}s or ${age}ms.`)
+  return age
+}
+
 /** Formats whole milliseconds exactly, in a form that `durationIn` reads. */
 export function formatDuration(ms: number): string {
   let text = ''

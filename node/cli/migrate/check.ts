@@ -102,11 +102,7 @@ export async function check(
   }
   if (present.shared.length > 0) {
     const objects = `${present.shared.length} queues and streams of other protocols, such as ${present.shared[0]}`
-    warnings.push(
-      migration.match === undefined
-        ? `--replace keeps ${objects}, and the verification reports them as differences`
-        : `with --match, --replace deletes ${objects}`,
-    )
+    warnings.push(`--replace keeps ${objects}, and the verification reports them as differences`)
   }
   if (counts.uncopyable > 0)
     problems.push(

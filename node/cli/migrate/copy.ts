@@ -52,9 +52,13 @@ export async function clear({ pairs, match, destination }: Migration): Promise<v
   for (const pair of pairs) {
     const { to } = pair
     if (match === undefined && destination.isMeshmq) await flush(pair)
-    else
-      for await (const { keys } of to.scan(match))
-        await retrying(() => allOf(keys.map((key) => to.connection.call('UNLINK', key))))
+    else {
+      const shared = await to.sharedKeys(match)
+      for await (const { keys } of to.pages(match)) {
+        const own = keys.filter((key) => !shared.has(key))
+        await retrying(() => allOf(own.map((key) => to.connection.call('UNLINK', key))))
+      }
+    }
   }
 }
 

@@ -82,7 +82,7 @@ async function checkPhase({ migration, options, report, isResumed }: Run): Promi
   await report.checked(result)
   if (result.problems.length > 0)
     throw new MeshError('Precondition', `nothing was copied: ${result.problems.join('; ')}`)
-  return migration.match === undefined ? present.shared.length : 0
+  return present.shared.length
 }
 
 async function copyPhase({ migration, options, report, marker, isResumed }: Run): Promise<void> {

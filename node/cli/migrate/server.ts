@@ -165,7 +165,23 @@ export class Database {
     return (subexpiry ?? volatile ?? Number(this.server.isMeshmq)) > 0
   }
 
-  async *scan(match: string | undefined, from = '0', type?: string): AsyncGenerator<KeyPage> {
+  /** meshmq's plain SCAN leaves out the queues and streams of other protocols. Here they come with the last page. */
+  async *scan(match: string | undefined, from = '0'): AsyncGenerator<KeyPage> {
+    const shared = await this.sharedKeys(match)
+    for await (const { cursor, keys } of this.pages(match, from)) {
+      yield { cursor, keys: keys.filter((key) => !shared.has(key)).concat(cursor === '0' ? [...shared] : []) }
+    }
+  }
+
+  /** Returns the keys that FLUSHDB would keep. */
+  async sharedKeys(match: string | undefined): Promise<Set<Bytes>> {
+    const shared = new Set<Bytes>()
+    if (!this.server.isMeshmq) return shared
+    for await (const { keys } of this.pages(match, '0', 'shared')) for (const key of keys) shared.add(key)
+    return shared
+  }
+
+  async *pages(match: string | undefined, from = '0', type?: string): AsyncGenerator<KeyPage> {
     const options = ['COUNT', SCAN_COUNT, ...(match === undefined ? [] : ['MATCH', bytesOfText(match)])]
     if (type !== undefined) options.push('TYPE', type)
     let cursor = from

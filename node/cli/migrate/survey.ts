@@ -94,9 +94,10 @@ export async function survey(
   const residentPrefixes = destination.residentPrefixes.map(bytesOfText)
   for (const pair of pairs) {
     const database = pair[side]
-    const shared = side === 'to' && destination.isMeshmq ? await sharedKeys(pair, match, result) : new Set<Bytes>()
+    const shared = side === 'to' ? await database.sharedKeys(match) : new Set<Bytes>()
+    for (const key of shared) result.shared.push(shownKey(database, key))
     if (side === 'to' && destination.isMeshmq && isReplacing) result.refusal ??= await protectionOf(pair, match)
-    const spared = isReplacing && match === undefined ? shared : new Set<Bytes>()
+    const spared = isReplacing ? shared : new Set<Bytes>()
     if (spared.size > 0) result.refusal ??= await collisionOf(pair, spared)
     for await (const page of database.scan(match)) {
       const [keys, measures] = [page.keys.filter((key) => !spared.has(key)), [] as Measure[]]
@@ -127,16 +128,8 @@ export async function survey(
   return result
 }
 
-/** Returns the destination's selected keys that FLUSHDB would keep, and adds them to the survey. */
-async function sharedKeys({ to }: Pair, match: string | undefined, result: Survey): Promise<Set<Bytes>> {
-  const shared = new Set<Bytes>()
-  for await (const { keys } of to.scan(match, '0', 'shared')) for (const key of keys) shared.add(key)
-  for (const key of shared) result.shared.push(shownKey(to, key))
-  return shared
-}
-
 async function protectionOf({ to }: Pair, match: string | undefined): Promise<string | undefined> {
-  for await (const { keys } of to.scan(match, '0', 'protected')) {
+  for await (const { keys } of to.pages(match, '0', 'protected')) {
     if (keys.length > 0) return `the destination's key ${shownKey(to, keys[0]!)} is protected: see 'meshmq protect ls'`
   }
   return undefined
@@ -151,7 +144,7 @@ async function collisionOf({ from, to }: Pair, spared: ReadonlySet<Bytes>): Prom
 }
 
 export function collisionProblem(to: Database, key: Bytes): string {
-  return `the source's key ${shownKey(to, key)} would replace a queue or stream of another protocol; delete that, or name another database`
+  return `the source's key ${shownKey(to, key)} would replace a queue or stream of another protocol; select other keys with --match, or name another database`
 }
 
 /** Probes what the copy does with a key of the source, or what `--replace` does with a key of the destination. */

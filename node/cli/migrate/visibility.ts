@@ -29,7 +29,7 @@ async function hiddenAt(migration: Migration, side: HiddenKeys['side']): Promise
   const before = await sizes()
   const listed = pairs.map(() => 0)
   for (const [i, database] of databases.entries())
-    for await (const { keys } of database.scan(undefined)) listed[i]! += keys.length
+    for await (const { keys } of database.pages(undefined)) listed[i]! += keys.length
   const after = await sizes()
   let [count, isSelected] = [0, match === undefined]
   for (const [i, { markers, connection }] of databases.entries()) {

@@ -12,7 +12,7 @@ interface Flags extends SessionOptions {
   readonly operator?: boolean
   readonly priority?: number
   readonly applyTo?: PolicyTarget
-  readonly amqpOnly?: boolean
+  readonly allProtocols?: boolean
   readonly json?: boolean
 }
 
@@ -30,10 +30,12 @@ export function addPolicyCommands(program: Command): void {
     .argument('<definition>', "the settings as JSON, with RabbitMQ's keys", parseDefinition)
     .option('--priority <number>', 'of the matching policies, only the highest applies (default: 0)', Number)
     .addOption(new Option('--apply-to <kind>', 'what it applies to (default: all)').choices(policyTargets))
-    .option('--amqp-only', 'skip the queues and streams that other protocols have created')
+    .option('--all-protocols', 'also match the queues and streams that other protocols than AMQP have created')
+    .addOption(new Option('--amqp-only', 'skip those (the default)').conflicts('allProtocols'))
     .addHelpText('after', example(`meshmq policy set keep '^orders\\.' '{"dead-letter-exchange":"leftovers"}'`))
   addSessionOptions(set).action((name: string, pattern: string, definition: PolicyDefinition, options: Flags) => {
-    const { vhost: virtualHost, operator, priority, applyTo, amqpOnly } = options
+    const { vhost: virtualHost, operator, priority, applyTo } = options
+    const amqpOnly = !options.allProtocols
     const fields = { policy: name, virtualHost, operator, pattern, definition, priority, applyTo, amqpOnly }
     return withClient(options, (client) => client.admin.setPolicy(fields))
   })
@@ -69,7 +71,7 @@ async function listPolicies(options: Flags): Promise<void> {
     policy,
     operator ? 'operator' : 'ordinary',
     pattern.replace(/\p{Control}/gu, encodeURIComponent),
-    amqpOnly ? `${applyTo},amqp-only` : applyTo,
+    amqpOnly ? applyTo : `${applyTo},all-protocols`,
     priority,
     JSON.stringify(definition),
   ])

@@ -4,7 +4,7 @@ import { type Command, Option } from 'commander'
 import type { Retention } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
-import { formatDuration, parseDuration } from '../io/duration.ts'
+import { formatDuration, parseDuration, withUnit } from '../io/duration.ts'
 import { parseInteger } from '../io/parse.ts'
 import { formatSize, parseSize } from '../io/size.ts'
 
@@ -17,10 +17,8 @@ export interface RetentionOptions {
 
 export function addRetentionOptions(command: Command): Command {
   return command
-    .option(
-      '--max-age <duration>',
-      'keep messages for this time, such as 7d',
-      parseDuration(1, Number.MAX_SAFE_INTEGER),
+    .option('--max-age <duration>', 'keep messages for this time, such as 7d', (text) =>
+      parseDuration(1, Number.MAX_SAFE_INTEGER)(withUnit(text)),
     )
     .option('--max-bytes <size>', 'keep this much in each partition, such as 500MB or 10GiB', parseSize)
     .option('--max-count <n>', 'keep this many messages in each partition', parseInteger(1))

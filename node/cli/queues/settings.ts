@@ -14,7 +14,7 @@ import {
 } from '../../../wire/model/queue-settings.ts'
 import { describeUnknownOption } from '../../config/suggest-option.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
-import { durationIn } from '../io/duration.ts'
+import { durationIn, withUnit } from '../io/duration.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { collect } from '../io/parse.ts'
 import { parseSize } from '../io/size.ts'
@@ -86,7 +86,9 @@ function addSettingFlags(command: Command): string[] {
       }),
   ]
   return flags.map(([flag, setting, help]) => {
-    const option = new Option(flag, help).argParser((text) => collectSettings(all)(`${setting}=${text}`))
+    const option = new Option(flag, help).argParser((text) =>
+      collectSettings(all)(`${setting}=${flag.startsWith('--max-age') ? withUnit(text) : text}`),
+    )
     if (option.optional) option.preset('true')
     command.addOption(option.hideHelp(help === undefined))
     return option.attributeName()

@@ -8,6 +8,8 @@ import type { DryRunResult, QueryRequest } from '../../../wire/frames/queries.ts
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import type { DryRun, Machine } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
+import type { Members } from './listings.ts'
+import { FOLLOWED } from './use.ts'
 
 /**
  * Limits the memory of all dry runs on a node, counted as the queues, bindings and users in their copies of the state,
@@ -48,11 +50,14 @@ export class DryRuns {
     session: ClientSession,
     machine: Machine,
     { commands, offset }: QueryRequest<'dryRun'>,
+    members?: Members,
   ): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
+      const ended = this.#open.get(session)?.copy
       this.#end(session)
       if (offset === undefined) await this.#begin(session, machine)
+      else if (ended !== undefined) await checkPruned(ended, members)
       const { identity, proof = '' } = session.user
       const rules =
         identity && machine.users.trusting(identity).flatMap((each) => (each.user === user ? each.rule : []))
@@ -110,6 +115,15 @@ export class DryRuns {
     if (this.#open.get(session) !== run) throw displaced()
     slice.begin()
   }
+}
+
+/** Rejects if an object that the dry run has pruned is in use in a way that its commands could not tell. */
+async function checkPruned(run: DryRun, members: Members | undefined): Promise<void> {
+  const { prunedStreams } = run
+  const [followed] = (prunedStreams.size > 0 && (await members?.followed([...prunedStreams.keys()]))) || []
+  const problem =
+    followed === undefined ? run.danglingRoute() : `the stream '${prunedStreams.get(followed)}' is in use: ${FOLLOWED}`
+  if (problem !== undefined) throw new MeshError('Precondition', `nothing was imported: ${problem}`)
 }
 
 function displaced(): MeshError {

@@ -44,6 +44,8 @@ export interface Members {
   describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
   /** Finds the sessions whose protocol or address contains the text. */
   search(text: string): Promise<ReadonlySet<number>>
+  /** Returns those of the streams' ids that clients follow without a group, at any member that answers. */
+  followed(streams: readonly number[]): Promise<number[]>
   /** Closes the session's connection. Rejects with MeshError NotFound, Timeout or Unsupported. */
   close(session: number): Promise<void>
 }

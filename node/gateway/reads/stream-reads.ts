@@ -27,6 +27,7 @@ import { isCopiedWhenSent } from '../../net/frame-socket.ts'
 import { prefetchPartitions } from '../../streams/prefetch.ts'
 import { KeyCounts } from './compacted/key-counts.ts'
 import { CompactedReads } from './compacted/reads.ts'
+import { Followers } from './followers.ts'
 import { readChain } from './key-chain.ts'
 import {
   messagesMissingError,
@@ -44,6 +45,7 @@ const SEARCHES_MAX = 16
 
 export class StreamReads {
   readonly keyCounts: KeyCounts
+  readonly followers: Followers
   readonly #options: PartitionReaderOptions
   readonly #machine: Pick<Machine, 'streams' | 'bucket' | 'redis'>
   readonly #reader: PartitionReader
@@ -54,6 +56,7 @@ export class StreamReads {
     this.#machine = options.replica.machine
     this.#reader = reader
     this.keyCounts = new KeyCounts(options, reader)
+    this.followers = new Followers(options.clock)
     this.#compacted = new CompactedReads(options, reader)
   }
 

@@ -5,6 +5,7 @@
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { startAudit } from '../commands/audit.ts'
+import { recordUse } from '../commands/deletion/protocol-use.ts'
 import { applyIfAllowed } from '../commands/permissions.ts'
 import { type CommandResult, invalid } from '../commands/result.ts'
 import { auditRuleOf, commandOf } from '../commands/table.ts'
@@ -66,5 +67,7 @@ function applyCommand(context: ApplyContext, session: Session, fields: Fields): 
   if (state.rules.refusesLateCommands && typeof deadlineMs === 'number' && state.clockMs > deadlineMs)
     return { code: 'Timeout', message: 'the command has reached the cluster after its deadline' }
   if (state.memory.isRaised && !command.passesAlarm(state, fields)) return state.memory.rejection
-  return applyIfAllowed(command, context, session, fields)
+  const result = applyIfAllowed(command, context, session, fields)
+  if (result === undefined || !('code' in result)) recordUse(state, session, fields)
+  return result
 }

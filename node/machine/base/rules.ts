@@ -356,6 +356,17 @@ const firstVersions = {
   marksRefusals: 8,
   /** The creations of Redis keys are recorded, so that WATCH notices a key that was created and deleted again. */
   recordsKeyCreations: 9,
+  /**
+   * No protocol deletes, purges or trims a queue or stream that it has never used, and Redis does not list one as a key.
+   * At the upgrade, the existing policies are restricted to what AMQP has created.
+   */
+  sparesOtherProtocols: 10,
+  /** `ifUnused` and `strict` share one definition of use (commands/deletion/in-use.ts), and `deleteStream` accepts `ifUnused`. */
+  sharesDefinitionOfUse: 10,
+  /** The override of a queue's exact name is removed when a user with `manage` deletes the queue. */
+  endsOverridesWithQueues: 10,
+  /** No trim empties a protected stream, and no new limit removes the stored messages of a protected queue or stream. */
+  protectsStoredMessages: 10,
   /** A Redis transaction may have `transactionCommandsMax` commands on resident keys, and `watchedKeysMax` watched keys. */
   allowsLargeTransactions: 9,
   /** The subscription and the assignment of a Kafka group's member may be larger than 64 KiB. */

@@ -25,6 +25,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { countProtocolWork } from '../state/protocol-settings.ts'
 import type { Queue, Retention, Route, Session, State, Stream } from '../state/state.ts'
+import { useBitOf } from './deletion/protocol-use.ts'
 import { invalid } from './result.ts'
 import { bindStream, newBindings } from './streams/bindings.ts'
 
@@ -117,13 +118,7 @@ export function mergeRetention(
   defaults: readonly DefaultName[],
   mayExtend: boolean,
 ): void {
-  const merged = (limit: keyof Retention) => {
-    const [present, other] = [stream.retention[limit], wanted[limit]]
-    const isChosen = !defaults.includes(limit)
-    if (isDefault(stream, limit)) return isChosen ? other : Math.max(present, other)
-    return isChosen && mayExtend ? Math.max(present, other) : present
-  }
-  const retention = { ageMs: merged('ageMs'), bytes: merged('bytes'), count: merged('count') }
+  const retention = mergedRetention(stream, wanted, defaults, mayExtend)
   const exceeded = RETENTION_LIMITS.filter((limit) => {
     return retention[limit] < stream.retention[limit] && hasExceeded(state, stream, limit, retention[limit])
   })
@@ -139,6 +134,21 @@ export function mergeRetention(
     stream,
     RETENTION_LIMITS.filter((limit) => !defaults.includes(limit)),
   )
+}
+
+export function mergedRetention(
+  stream: Stream,
+  wanted: Retention,
+  defaults: readonly DefaultName[],
+  mayExtend: boolean,
+): Retention {
+  const merged = (limit: keyof Retention) => {
+    const [present, other] = [stream.retention[limit], wanted[limit]]
+    const isChosen = !defaults.includes(limit)
+    if (isDefault(stream, limit)) return isChosen ? other : Math.max(present, other)
+    return isChosen && mayExtend ? Math.max(present, other) : present
+  }
+  return { ageMs: merged('ageMs'), bytes: merged('bytes'), count: merged('count') }
 }
 
 function hasExceeded(state: State, { epoch, partitions }: Stream, limit: keyof Retention, value: number): boolean {
@@ -183,10 +193,12 @@ export function chosenBindings(stream: Stream): number {
 export function mergeOnWrite(context: ApplyContext, session: Session, destination: string, route: Route): void {
   const { state } = context
   const { protocol } = session
-  const isShared = (each: Queue | Stream) => isSecondProtocol(each, protocol)
+  const bit = useBitOf(state, session)
+  const isShared = (each: Queue | Stream) => isSecondProtocol(each, protocol) || (bit & ~each.usedBy) !== 0
   if (protocol === '' || !(route.queues.some(isShared) || route.streams?.some(isShared))) return
   const exchange = destinedExchange(destination)?.exchange
   if (exchange === undefined ? destinedQueue(destination) === undefined : !isDefaultExchange(state, exchange)) return
+  for (const each of [...route.queues, ...(route.streams ?? [])]) each.usedBy |= bit
   const mayChange = ({ name }: Queue) => context.commandWork > 0 && may(state, session, 'configure', name)
   for (const queue of route.queues) if (mayChange(queue)) mergeQueueDefaults(context, queue, protocol)
   // The SDK has no default retention, so there is nothing to merge for streams.

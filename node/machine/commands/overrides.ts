@@ -15,17 +15,23 @@ import { TopicTrie } from '../matchers/topic-trie.ts'
 import { may } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
+import { type Override, Overrides } from '../state/overrides.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import { limitsRejection } from './deletion/protected-messages.ts'
 import { type CommandResult, invalid, limitExceeded } from './result.ts'
 import { changedSettings, changeProblem, cycleRejection, settingsRejection } from './settings.ts'
 
 export function overrideSettings(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
   const previous = typeof fields.queues === 'string' ? state.overrides.get(fields.queues) : undefined
+  const before = state.rules.protectsStoredMessages && state.protectedPatterns.length > 0 && [...state.overrides]
   const result = changeOverrides(context, session, fields)
   if (result !== undefined) return result
   if (state.rules.appliesSettingsByMatch) {
-    for (const queue of queuesMatching(state, fields.queues as string)) applySettings(context, queue)
+    const queues = queuesMatching(state, fields.queues as string)
+    const rejection = before && undoIfDeleting(state, queues, before)
+    if (rejection) return rejection
+    for (const queue of queues) applySettings(context, queue)
     releaseDeadLetterQueue(state, previous?.settings)
     return undefined
   }
@@ -36,6 +42,31 @@ export function overrideSettings(context: ApplyContext, session: Session, fields
     if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.set(queue, SEPARATE_MESSAGE_WORK)
   }
   return undefined
+}
+
+/** Returns to the overrides from `before` if the present ones would delete messages of a protected queue. */
+function undoIfDeleting(state: State, queues: readonly Queue[], before: readonly Override[]): CommandResult {
+  const overrides = new Overrides()
+  overrides.replaceAll([...state.overrides])
+  state.overrides.replaceAll(before)
+  state.workUnits += 3 * before.length
+  for (const queue of queues) {
+    const rejection = limitsRejection(state, queue, () => ({ overrides }))
+    if (rejection !== undefined) return rejection
+  }
+  state.overrides.replaceAll([...overrides])
+  return undefined
+}
+
+/**
+ * Call it when a client has deleted a queue. An override of its exact name would otherwise beat the settings of the
+ * next queue of that name. It stays unless the user may remove it, and when the queue has only expired.
+ */
+export function endOverride(state: State, session: Session, { name }: Queue): void {
+  const override = state.rules.endsOverridesWithQueues ? state.overrides.get(name) : undefined
+  if (override === undefined || session === state.detached || !may(state, session, 'manage')) return
+  state.overrides.delete(name)
+  releaseDeadLetterQueue(state, override.settings)
 }
 
 function queuesMatching(state: State, pattern: string): Queue[] {

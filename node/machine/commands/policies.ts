@@ -12,20 +12,21 @@ import {
 import { Regex } from '../../../wire/model/policies/regex.ts'
 import { allOf, Namespace, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
-import { updateDeclared, updatePendingInCommand } from '../lifecycle/policies.ts'
+import { matchingPolicies, updateDeclared, updatePendingInCommand } from '../lifecycle/policies.ts'
 import { deny, may } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { EXCHANGE_MARK, markVirtualHost } from '../state/policies/pending.ts'
 import { type CompiledPolicy, compiledPolicyOf, type StoredPolicy } from '../state/policies/table.ts'
 import type { Session, State } from '../state/state.ts'
+import { limitsRejection } from './deletion/protected-messages.ts'
 import { type Command, type CommandResult, invalid, limitExceeded } from './result.ts'
 
 export function setPolicy(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
   const problem = policyProblem(fields)
   if (problem !== undefined) return invalid(problem)
-  const policy = listedPolicyOf(fields as unknown as Policy)
+  const policy = listedPolicyOf({ ...fields, amqpOnly: fields.amqpOnly ?? state.rules.sparesOtherProtocols } as Policy)
   const host = hostOf(state, policy.virtualHost)
   if ('code' in host) return host
   const targets = targetsOf(host, policy)
@@ -48,9 +49,7 @@ export function setPolicy(context: ApplyContext, session: Session, fields: Field
   const isOperator = policy.operator || may(state, session, 'manage')
   const excess = excessOf(state, added, previous) ?? (isOperator ? undefined : excessOfShare(state, added, previous))
   if (excess !== undefined) return limitExceeded(excess)
-  state.policies.set(added)
-  updateVirtualHost(context, host.name)
-  return undefined
+  return replacePolicy(context, previous, added)
 }
 
 export function removePolicy(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
@@ -66,8 +65,28 @@ export function removePolicy(context: ApplyContext, _session: Session, fields: F
     const kind = operator ? 'operator policy' : 'policy'
     return { code: 'NotFound', message: `the virtual host '${virtualHost}' has no ${kind} '${policy}'` }
   }
-  state.policies.delete(known.stored)
-  updateVirtualHost(context, virtualHost)
+  return replacePolicy(context, known, undefined)
+}
+
+function replacePolicy(
+  context: ApplyContext,
+  previous: CompiledPolicy | undefined,
+  added: CompiledPolicy | undefined,
+): CommandResult {
+  const { state } = context
+  const { stored } = (added ?? previous)!
+  const put = (policy: CompiledPolicy | undefined) =>
+    policy === undefined ? state.policies.delete(stored) : state.policies.set(policy)
+  const isGuarded = state.rules.protectsStoredMessages && state.protectedPatterns.length > 0
+  const objects = isGuarded ? [...state.queues.values(), ...state.streams.values()] : []
+  put(added)
+  for (const object of objects) {
+    const rejection = limitsRejection(state, object, () => ({ policies: matchingPolicies(state, object) }))
+    if (rejection === undefined) continue
+    put(previous)
+    return rejection
+  }
+  updateVirtualHost(context, stored.virtualHost)
   return undefined
 }
 

@@ -52,6 +52,11 @@ import {
   readDefaults,
   recordDefaults,
 } from './defaults.ts'
+import { inUseRejection } from './deletion/in-use.ts'
+import { limitsRejection } from './deletion/protected-messages.ts'
+import { foreignRejection } from './deletion/protocol-use.ts'
+import { strictQueueRejection } from './deletion/strict-deletion.ts'
+import { endOverride } from './overrides.ts'
 import {
   boundGroup,
   type CommandResult,
@@ -64,7 +69,6 @@ import {
   precondition,
 } from './result.ts'
 import { changedSettings, changeProblem, changeRejection } from './settings.ts'
-import { strictQueueRejection } from './strict-deletion.ts'
 
 /** A new queue may exceed the cluster's limit and the user's quota by `reserve`. */
 export function declareQueue(context: ApplyContext, session: Session, fields: Fields, reserve = 0): CommandResult {
@@ -153,6 +157,8 @@ export function configureQueue(
       differenceOf(is, wanted, isKept) ??
       (onlyAdds ? differenceOf({ ...changed, ...present }, changed, true) : undefined)
     if (difference !== undefined) return { code: 'Precondition', message: `the queue '${name}' has ${difference}` }
+    const protection = isKept ? undefined : limitsRejection(state, existing, () => ({ settings: changed }))
+    if (protection !== undefined) return protection
     existing.isTransient = false
     if (isKept) {
       recordAuthor(state, existing, session.user, existing.settings.deadLetter)
@@ -253,9 +259,11 @@ export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmp
     .filter((each) => each !== queue && each.settings.deadLetter === queue.name && (each.owner ?? session) === session)
   const rejection =
     protectionRejection(state, queue) ??
+    foreignRejection(state, session, queue) ??
     deletionRejection(state, queue, released) ??
     (state.rules.hasQueueConditions ? useRejection(state, queue, ifUnused, ifEmpty) : undefined) ??
-    (strict === true && state.rules.deletesStrictly ? strictQueueRejection(state, queue) : undefined)
+    (strict === true && state.rules.deletesStrictly ? strictQueueRejection(state, queue) : undefined) ??
+    inUseRejection(state, queue, { ifUnused, strict })
   if (rejection !== undefined) return rejection
   for (const source of released) {
     countProtocolWork(state, source.settings.protocol)
@@ -268,6 +276,8 @@ export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmp
   }
   releaseRefusedSources(state, queue)
   deleteQueue(state, queue)
+  // An import of definitions has its own plan for the overrides.
+  if (strict !== true) endOverride(state, session, queue)
   return undefined
 })
 
@@ -300,10 +310,10 @@ function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsO
 /**
  * Purges the queue. A stream group also skips the messages that it has not read yet, which the result counts as ready.
  */
-export const dropMessages = onQueue((context, queue, _session, { detached }) => {
+export const dropMessages = onQueue((context, queue, session, { detached }) => {
   const { state } = context
   const { group } = queue
-  const rejection = protectionRejection(state, queue)
+  const rejection = protectionRejection(state, queue) ?? foreignRejection(state, session, queue)
   if (rejection !== undefined) return rejection
   const more = detached === true && state.rules.hasDetachedDeliveries && !purgeDetached(context, queue) && { more: 1 }
   const { blocked } = queue.backlog

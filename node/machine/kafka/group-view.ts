@@ -5,7 +5,7 @@ import type { GroupSource, GroupView } from '../queries/group-view.ts'
 import { deny } from '../routing/authorize.ts'
 import type { State, Stream } from '../state/state.ts'
 import { statsOf } from './lag.ts'
-import { peekClassicAssignment, peekClassicTopics } from './rules/classic-metadata.ts'
+import { CHARACTERS_PER_WORK, peekClassicAssignment, peekClassicTopics } from './rules/classic-metadata.ts'
 import type { KafkaGroup, Member } from './state/groups.ts'
 import { groupNamed, kafkaOf } from './state/kafka.ts'
 
@@ -33,6 +33,17 @@ function streamsOf(state: State, { offsets, assignment, members, protocolType }:
   const [member] = protocolType === 'consumer' ? members.values() : []
   const subscribed = assignment?.streams.keys() ?? peekClassicTopics(state, member?.protocols[0]?.metadata ?? '')
   return new Set([...offsets.keys(), ...subscribed])
+}
+
+/** Unlike `streamsOf`, this decodes the subscription of every member, since a deletion depends on it. */
+export function hasKafkaGroups(state: State, { name }: Stream, work: Pick<State, 'workUnits'>): boolean {
+  const { byName, characters } = kafkaOf(state).consumerGroups
+  work.workUnits += byName.size + Math.ceil(characters / CHARACTERS_PER_WORK)
+  const subscribes = ({ protocols }: Member) => peekClassicTopics(state, protocols[0]?.metadata ?? '').includes(name)
+  return [...byName.values()].some(({ offsets, assignment, members, protocolType }) => {
+    if (offsets.has(name)) return true
+    return assignment?.streams.has(name) ?? (protocolType === 'consumer' && [...members.values()].some(subscribes))
+  })
 }
 
 function partitionsOf(state: State, group: KafkaGroup, { membership, assignment }: Member): PartitionId[] {

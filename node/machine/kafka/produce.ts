@@ -12,6 +12,7 @@ import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
 import { ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { addDefaultBinding } from '../commands/defaults.ts'
+import { useBitOf } from '../commands/deletion/protocol-use.ts'
 import { capacityIn, maySplit, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { FanOutBuffer } from '../delivery/fan-out-buffer.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
@@ -106,6 +107,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const transaction = owner?.transaction
   clearKeyTtl(state, stream)
   addDefaultBinding(state, session, stream, Protocol.kafka)
+  stream.usedBy |= useBitOf(state, session)
   const partition = stream.partitions[batch.partition]!
   const stored = { sequence: producer?.sequence ?? 0, count, offset: partition.next, wallMs: state.wallMs }
   const ids = transaction && confirmedIdsOf(state, stream, batch.partition)

@@ -11,8 +11,8 @@ import { POLICY_LOOKUP_WORK, REGEX_STEPS_PER_WORK, SETTINGS_WORK, TIMER_COMMAND_
 import { applyRetentionAndFilters } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { AppliedPolicies } from '../state/policies/applied.ts'
-import { EXCHANGE_MARK } from '../state/policies/pending.ts'
-import type { PolicySubject } from '../state/policies/table.ts'
+import { EXCHANGE_MARK, markVirtualHost } from '../state/policies/pending.ts'
+import { compiledPolicyOf, type PolicySubject } from '../state/policies/table.ts'
 import { Queue, type QueueExchange, type State, Stream } from '../state/state.ts'
 import { applySettings } from './apply-settings.ts'
 import { countSettings } from './queues.ts'
@@ -65,16 +65,44 @@ export function updateDeclared(context: ApplyContext, key: string): void {
   if (state.policies.pending.size === 0) state.timers.stop(state.policyUpdate)
 }
 
+function lookUp(state: State, holder: PolicyHolder) {
+  const subject = subjectOf(state, holder)
+  const counter = { steps: 0 }
+  const [policy, operator] = [false, true].map((kind) => subject && state.policies.match(subject, kind, counter))
+  return { policy, operator, work: POLICY_LOOKUP_WORK + Math.floor(counter.steps / REGEX_STEPS_PER_WORK) }
+}
+
+/** Returns the policies that the object will have after its next update. */
+export function matchingPolicies(state: State, holder: PolicyHolder): AppliedPolicies {
+  const { policy, operator, work } = lookUp(state, holder)
+  state.workUnits += TIMER_COMMAND_WORK * work
+  return new AppliedPolicies(policy, operator)
+}
+
+/**
+ * Restricts the existing policies to what AMQP has created, at the upgrade to machine version 10. Until then that was
+ * not the default, so nothing shows that a policy was meant to reach further. A stream keeps the limits that its policy
+ * had raised, since the upgrade must remove no message.
+ */
+export function restrictExistingPolicies(state: State): void {
+  const { policies, streams } = state
+  const reaching = policies.all().filter(({ stored }) => !stored.amqpOnly)
+  for (const stream of streams.values()) {
+    const { amqp, retention, effectiveRetention } = stream
+    const higher = (limit: 'ageMs' | 'bytes') => Math.max(retention[limit], effectiveRetention[limit])
+    if (amqp === undefined) stream.retention = { ...retention, ageMs: higher('ageMs'), bytes: higher('bytes') }
+  }
+  for (const { stored, regex } of reaching) policies.set(compiledPolicyOf({ ...stored, amqpOnly: true }, regex))
+  for (const host of new Set(reaching.map(({ stored }) => stored.virtualHost))) markVirtualHost(state, host)
+}
+
 /** Looks up the policies of one object, and makes them take effect if they have changed. Returns the work done. */
 function update(context: ApplyContext, key: string): number {
   const { state } = context
   state.policies.pending.delete(key)
   const holder = policyHolderOf(state, key)
   if (holder === undefined) return 1
-  const subject = subjectOf(state, holder)
-  const counter = { steps: 0 }
-  const [policy, operator] = [false, true].map((kind) => subject && state.policies.match(subject, kind, counter))
-  const work = POLICY_LOOKUP_WORK + Math.floor(counter.steps / REGEX_STEPS_PER_WORK)
+  const { policy, operator, work } = lookUp(state, holder)
   if (holder.policies?.policy === policy && holder.policies?.operator === operator) return work
   const applied = (policy ?? operator) && new AppliedPolicies(policy, operator)
   if (holder instanceof Queue) {

@@ -10,6 +10,7 @@ import { currentAttachment, type State } from '../state/state.ts'
 import { messagesOf } from './checks/validate.ts'
 import { isSharedName, kindOf, type WriteScope } from './commands/keys.ts'
 import { codeOfFailure } from './counters.ts'
+import { isSpared } from './rules/key-names.ts'
 
 type Line = Pick<Extract<Effect, { type: 'audited' }>, 'action' | 'subject' | 'detail' | 'limit'>
 type Scope = Pick<WriteScope, 'context' | 'session'>
@@ -75,6 +76,7 @@ function keyLineOf(state: State, operation: Operation<'delete' | 'expire'>): Lin
   const { name: subject } = operation
   const kind = kindOf(state, subject)
   if (kind === 'none' || kind === 'value' || isSharedName(state, subject)) return undefined
+  if (operation.type === 'delete' && isSpared(state, subject)) return undefined
   if (operation.type === 'delete' || operation.ttlMs === 0) {
     return { action: state.streams.has(subject) ? 'deleteStream' : 'purgeQueue', subject }
   }

@@ -114,6 +114,8 @@ export interface Protocols {
   readonly resident: unknown
   readonly frameworks: unknown
   hasKafkaOffsets(stream: Stream): boolean
+  /** Whether a Kafka group has offsets in the stream, or a member that subscribes to it. */
+  hasKafkaGroups(state: State, stream: Stream, work: Pick<State, 'workUnits'>): boolean
   /** Returns an error text if a protocol's rules forbid a new queue or stream with this name. */
   nameConflict(state: State, name: string): string | undefined
   /** For each quota that concerns only one protocol, a function that returns how much of it a user has used. */

@@ -1,10 +1,10 @@
 /** Read-only access for finding and solving problems: the groups of all kinds, backlogs, and the use of limits. */
 import type { GroupKind, SeekPlan } from '../../../wire/model/management/groups.ts'
 import type { NearLimit } from '../../../wire/model/management/problems.ts'
-import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { GroupStart } from '../../../wire/model/stream.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { StreamSegment } from '../base/segment.ts'
+import { useOf } from '../commands/deletion/in-use.ts'
 import { offsetsOf } from '../commands/groups.ts'
 import { keepsDeadLetters } from '../commands/permissions.ts'
 import { invalid, precondition } from '../commands/result.ts'
@@ -30,17 +30,22 @@ export class HealthView extends View {
    * Yields the groups and the registered readers of all streams, or of the stream with the id `only`. Yields undefined
    * for each session or group that it passes over, so that the caller can pause. The state may change meanwhile.
    */
-  *streamReaders(only?: number): IterableIterator<{ stream: number; count: number; isAmqp: boolean } | undefined> {
+  *streamReaders(only?: number): IterableIterator<{ stream: number; count: number } | undefined> {
     const isWanted = (stream: number) => only === undefined || stream === only
     for (const group of this.groups()) {
       const stream = group.stream.id
-      yield isWanted(stream) ? { stream, count: group.summary().members, isAmqp: false } : undefined
+      yield isWanted(stream) ? { stream, count: group.summary().members } : undefined
     }
-    for (const { streamReaders, protocol } of this.state.sessions.values()) {
+    for (const { streamReaders } of this.state.sessions.values()) {
       yield undefined
-      for (const { stream } of streamReaders?.values() ?? [])
-        yield isWanted(stream) ? { stream, count: 1, isAmqp: protocol !== Protocol.redis } : undefined
+      for (const { stream } of streamReaders?.values() ?? []) yield isWanted(stream) ? { stream, count: 1 } : undefined
     }
+  }
+
+  /** Says how the queue or stream is in use, as far as the replicated state knows. */
+  useOf(name: string): string | undefined {
+    const object = this.state.queues.get(name) ?? this.state.streams.get(name)
+    return object && useOf(this.state, object, { workUnits: 0 })
   }
 
   group(kind: GroupKind, streamName: string, name: string): GroupView | undefined {

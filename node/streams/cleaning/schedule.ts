@@ -1,7 +1,6 @@
 /** Decides from a topic's configs when a partition is cleaned, and up to which offset. */
 
 import { isObject, parseJson } from '../../../wire/guards.ts'
-import { CLEANING_DELAY_MS } from '../../../wire/model/stream.ts'
 import type { CleaningView } from '../../machine/index.ts'
 
 /**
@@ -9,6 +8,11 @@ import type { CleaningView } from '../../machine/index.ts'
  * of the already cleaned bytes, whichever is smaller.
  */
 const URGENT_DIRTY_SHARE = 1 / 8
+/**
+ * The minimum lag of a topic that sets no timing of its compaction. A pass that the topic's size starts thus leaves the
+ * updates that consumers near the end have yet to read.
+ */
+const USUAL_LAG_MS = 300_000
 
 export interface CleanerSettings {
   readonly lagMsMin: number
@@ -39,10 +43,10 @@ export function cleanerSettingsOf(config: string): CleanerSettings {
     lagMsMin = 0,
     lagMsMax = Number.POSITIVE_INFINITY,
     dirtyRatioMin = 0.5,
-    segmentMs = CLEANING_DELAY_MS,
+    segmentMs = 604_800_000,
     segmentBytes = 2 ** 30,
   ] = given
-  const usualLagMs = given.every((value) => value === undefined) ? CLEANING_DELAY_MS : lagMsMin
+  const usualLagMs = given.every((value) => value === undefined) ? USUAL_LAG_MS : lagMsMin
   const deleteRetentionMs = numberOf('delete.retention.ms') ?? 86_400_000
   return { lagMsMin, usualLagMs, lagMsMax, deleteRetentionMs, dirtyRatioMin, segmentMs, segmentBytes }
 }

@@ -278,7 +278,7 @@ export function describeStreamQueues(connect: () => Promise<ChannelModel>): void
       const s = await stream(3)
       const reading = await s.read('first', prefetch)
       await reading.until(Math.min(3, prefetch))
-      await s.channel.deleteQueue(s.name, { ifUnused: true })
+      await s.channel.deleteQueue(s.name)
       await eventually(() => reading.isCancelled)
       expect(await s.codeOf(s.channel.checkQueue(s.name))).toBe(404)
     })

@@ -197,7 +197,9 @@ it('Statistics count the keys with a value, and a topic without one is empty', a
 it('Tools see the default of segment.ms that the cleaner uses, and the size that it leaves', async () => {
   const { kafka, topic, alter, untilOffsets } = await setUp({ 'cleanup.policy': 'compact' })
   const resources = [{ resourceType: 2, resourceName: topic, configurationKeys: ['segment.ms'] }]
-  expect((await kafka.call('DescribeConfigs', { resources })).results[0]!.configs).toMatchObject([{ value: '300000' }])
+  expect((await kafka.call('DescribeConfigs', { resources })).results[0]!.configs).toMatchObject([
+    { value: '604800000' },
+  ])
   const size = async () =>
     (await kafka.call('DescribeLogDirs', { topics: [{ topic, partitions: [0] }] })).results[0]!.topics[0]!
       .partitions[0]!.partitionSize

@@ -47,7 +47,7 @@ describe('a topic', () => {
     const [client, name, { admin }] = [await wireClientOf(mesh()), newName(), await mesh().client('n1')]
     await client.createTopic(name, 1, { 'retention.bytes': '1000000' })
     const definition = { 'max-length-bytes': 1e9, 'max-age': '1D' }
-    await admin.setPolicy({ policy: name, pattern: `^${name}$`, definition, operator: true })
+    await admin.setPolicy({ policy: name, pattern: `^${name}$`, definition, operator: true, amqpOnly: false })
     expect(await configsOf(client, name)).toEqual({ 'retention.bytes': '1000000', 'retention.ms': `${DAY_MS}` })
     await change(client, name, 'retention.bytes', '2000000')
     await admin.removePolicy({ policy: name, operator: true })

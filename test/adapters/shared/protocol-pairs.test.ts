@@ -151,9 +151,12 @@ describe('a standard queue orders a key for the SDK, and not for SQS', () => {
 describe('a stream has the chosen or the longer retention, and the binding of Kafka', () => {
   it.each(pairsOf(streamStarts))('%s', async (title, first, second) => {
     const name = await started(first[1], second[1])
-    expect((await sdk.stream(name).stats()).retention).toEqual(first[2] ?? second[2] ?? 'forever')
-    const { id } = await sdk.publish(name, 'event')
-    expect((await messagesIn(name)).some((each) => each.id === id)).toBe(title.includes('Kafka'))
+    // CreateTopics with configs fails for an existing stream, which then stays as it is.
+    const isRefused = title.includes('then Kafka with')
+    const chosen = first[2] ?? (isRefused ? undefined : second[2])
+    expect((await sdk.stream(name).stats()).retention).toEqual(chosen ?? 'forever')
+    const { id } = await sdk.publish(name, 'event', { requireQueue: false })
+    expect((await messagesIn(name)).some((each) => each.id === id)).toBe(title.includes('Kafka') && !isRefused)
   })
 })
 
@@ -242,14 +245,30 @@ describe('defaults', () => {
     )
   })
 
-  it('yield to the partitions of CreateTopics only while the stream has had no message', async () => {
-    for (const [first, partitions] of [
-      [streamStarts[0]![1], 3],
-      [xadd, 1],
-    ] as const) {
-      const name = await started(first, (each) => createTopic(each, {}, 3))
-      expect((await sdk.stream(name).stats()).partitions).toHaveLength(partitions)
+  it('of Kafka do not replace the retention of another protocol when configs are reset', async () => {
+    const retentionAfter = async (name: string, config: string, value: string) => {
+      await alter(name, config, value)
+      return (await sdk.stream(name).stats()).retention
     }
+    const forever: Step = (name) => sdk.stream(name).setRetention('forever')
+    for (const name of [await started(xadd), await started(produce, forever)]) {
+      for (const bytes of ['2000', '3000'])
+        expect(await retentionAfter(name, 'max.message.bytes', bytes)).toBe('forever')
+    }
+    const own = await started(streamStarts[0]![1])
+    expect(await retentionAfter(own, 'segment.ms', '1000')).toEqual({ ageMs: HOUR_MS })
+    expect(await retentionAfter(own, 'retention.ms', '60000')).toEqual({ ageMs: 60_000 })
+    expect(await retentionAfter(own, 'cleanup.policy', 'compact')).toBe('forever')
+    expect(await retentionAfter(own, 'segment.ms', '1000')).toBe('forever')
+    const topic = await started((name) => createTopic(name, { 'retention.ms': '60000' }))
+    expect(await retentionAfter(topic, 'segment.ms', '1000')).toEqual({ ageMs: 168 * HOUR_MS })
+  })
+
+  it('outlast a later x-expires, and the partitions of a CreateTopics that fails', async () => {
+    const queue = await started(queueStarts[0]![1], (name) => amqp.assertQueue(name, { expires: HOUR_MS }))
+    expect((await sdk.queue(queue).stats()).expiresMs).toBeUndefined()
+    const stream = await started(streamStarts[0]![1], (each) => createTopic(each, {}, 3))
+    expect((await sdk.stream(stream).stats()).partitions).toHaveLength(1)
   })
 })
 

@@ -169,14 +169,14 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   transactions: async (view) => (await view.transactions(() => true)).length > 0,
   transaction: (view) => view.transaction('shop.sink') !== undefined,
   describeKey: (view) => view.describeKey('shop.events') !== undefined,
-  scanKeys: (view) => view.scanKeys(0, 0, 1000).names.includes('shop.events'),
+  scanKeys: (view) => view.scanKeys(0, 0, 1000, true).names.includes('shop.events'),
   whyUnusable: (view) => view.whyUnusable('shop.wide') !== undefined,
   poppable: (view) => view.poppable('shop.jobs') !== undefined,
   nextPopped: (view) => view.nextPopped('shop.list', 'left') !== undefined,
   feedsOthers: (view) => view.feedsOthers('shop.events') !== undefined,
   unread: (view) => view.unread('shop.events', 'readers') !== undefined,
   hasBlockedPops: (view) => view.hasBlockedPops('shop.failed'),
-  hasOtherReaders: (view) => view.hasOtherReaders('shop.events'),
+  useOfStream: async (view) => (await view.useOfStream('shop.events')) !== undefined,
   needsOf: (view) =>
     view.needsOf({ operations: [{ type: 'range', name: 'shop.events', from: '5-0', to: '6-0', max: 1 }] }).length > 0,
 }
@@ -187,7 +187,7 @@ const READING =
 
 function servedBy(member: ViewMember): UserName[] {
   if (member.startsWith('transaction')) return ['operator']
-  if (/^has(BlockedPops|OtherReaders)/.test(member)) return ['configure', 'operator']
+  if (/^(hasBlockedPops|useOfStream)/.test(member)) return ['configure', 'operator']
   if (member === 'targetProtocol') return ['write', 'publish']
   if (member.startsWith('consumerGroup')) return ['queues', 'read', 'configure']
   if (/^(exchange|bindings)/.test(member)) return [...SEEING, 'publish']

@@ -60,7 +60,7 @@ const others: Record<Kind, string> = {
     runSchedule schedule schedules status store stream subscribe transaction usage`,
   admin: `addVirtualHost backup bucketStatus bullmqQueues cluster connections consumerGroups diffDefinitions exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems protect protectedPatterns queueOverrides
-    queuePage queues recordBackup route redisKey redisKeys redisUsage setLimit setResidentPrefixes setUser streams users virtualHosts`,
+    queuePage queues recordBackup route redisKey redisKeys redisUsage setLimit setResidentPrefixes setUser streams useOf users virtualHosts`,
   queue: othersOfQueue,
   group: `${othersOfQueue} lag`,
   stream: 'append bind declare group read stats',

@@ -97,7 +97,13 @@ it('A policy updates only as many queues at once as the earlier commands of its 
   for (let i = 0; i < SIZE; i++) configure(`many.${i}`)
   const override = (maxAttempts: number) =>
     ({ type: 'overrideSettings', queues: 'many.*', settings: { maxAttempts } }) as const
-  const policy = { type: 'setPolicy', policy: 'p', pattern: '^many', definition: { 'max-length': 7 } } as const
+  const policy = {
+    type: 'setPolicy',
+    policy: 'p',
+    pattern: '^many',
+    amqpOnly: false,
+    definition: { 'max-length': 7 },
+  } as const
   world.apply(...[...[1, 2, 3].map(override), policy].map((command) => client.controlFrame(command)))
   expectBounded(world.machine)
   for (let i = 0; i < 10; i++) world.advance(1)

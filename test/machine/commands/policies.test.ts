@@ -18,7 +18,7 @@ function policed(world?: World, version?: number) {
   return {
     ...all,
     put: (policy: string, pattern: string, definition: PolicyDefinition, fields: Partial<Policy> = {}, by = client) =>
-      codeOf(by.control({ type: 'setPolicy', policy, pattern, definition, ...fields })),
+      codeOf(by.control({ type: 'setPolicy', policy, pattern, definition, amqpOnly: false, ...fields })),
     remove: (policy: string) => codeOf(client.control({ type: 'removePolicy', policy })),
     stats: (queue: string) => all.world.machine.queues.stats(queue)!,
   }
@@ -132,7 +132,7 @@ describe('a policy', () => {
     expect(ready('kept')).toEqual([1])
   })
 
-  it("stays in its virtual host, and spares the cluster's own objects, and with amqpOnly those of other protocols", () => {
+  it("stays in its virtual host, and spares the cluster's own objects, and by default those of other protocols", () => {
     const { world, client, configure, put, stats } = policed()
     put('root', '', { 'max-length-bytes': 9 })
     client.control({ type: 'declareStream', stream: 'store', retention: {}, latest: true })
@@ -141,7 +141,7 @@ describe('a policy', () => {
     const queues = ['sdk', 'shop.a', 'shop.b', 'amq.rabbitmq.reply-to.1']
     for (const queue of queues) configure(queue, queue === 'shop.a' ? classic : {})
     client.control({ type: 'addVirtualHost', virtualHost: 'shop', adopt: true })
-    put('shop', '^[ab]$', { 'max-length': 1 }, { virtualHost: 'shop', amqpOnly: true })
+    put('shop', '^[ab]$', { 'max-length': 1 }, { virtualHost: 'shop', amqpOnly: undefined })
     const names = [...queues, 's.g', DEAD_LETTERS].map((queue) => stats(queue).policies?.policy)
     expect(names).toEqual(['root', 'shop', undefined, undefined, undefined, undefined])
     expect(world.machine.streams.info('store')!.policies).toBeUndefined()

@@ -17,6 +17,7 @@ import {
   deleteIfLeft,
   deleteQueue,
   endConsumer,
+  endOverride,
   endSparing,
   foreign,
   isTarget,
@@ -30,6 +31,7 @@ import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { applyStreamCommand, isStreamCommand } from './streams.ts'
+import { isInUse, isSpared, noteCommand } from './use.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
 import { applyHostCommand } from './virtual-hosts.ts'
 
@@ -55,11 +57,13 @@ const sinceVersion4: readonly ControlCommand['type'][] = [
 ]
 
 /** Undefined is plain success. */
-export function applyCommand(
-  model: ModelState,
-  session: ModelSession,
-  command: ControlCommand,
-): CommandResult | undefined {
+export function applyCommand(model: ModelState, session: ModelSession, command: ControlCommand) {
+  const result = resultOf(model, session, command)
+  if (result?.code === undefined) noteCommand(model, session, command)
+  return result
+}
+
+function resultOf(model: ModelState, session: ModelSession, command: ControlCommand): CommandResult | undefined {
   if (!isModelCommand(command)) throw new Error(`the model does not predict ${command.type}`)
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
   if (model.machineVersion < 5 && command.type.endsWith('VirtualHost')) return invalid('no such command')
@@ -188,6 +192,8 @@ function applyOnQueue(
     command.type === 'purgeQueue' || (command.type === 'removeMessages' && command.deadLetters !== undefined)
   if ((isPurge || command.type === 'deleteQueue') && isProtected(model, queue))
     return { code: 'Forbidden', message: ANY_TEXT }
+  if (/^(purge|delete)Queue$/.test(command.type) && isSpared(model, session, queue))
+    return { code: 'Precondition', message: ANY_TEXT }
   switch (command.type) {
     case 'bind': {
       if (queue.group !== undefined) return { code: 'Precondition', message: ANY_TEXT }
@@ -204,7 +210,8 @@ function applyOnQueue(
     case 'deleteQueue': {
       const { ready, consumers } = countsOf(model, queue)
       const delayed = model.machineVersion >= 5 ? model.waitingIn(queue, 'delayed').length : 0
-      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready + delayed > 0)
+      const isRefused =
+        (command.ifUnused && (consumers > 0 || isInUse(model, queue))) || (command.ifEmpty && ready + delayed > 0)
       const isBusy = ready > 0 || [...model.messages, ...model.consumers].some((each) => each.queue === queue)
       if (command.strict && model.machineVersion >= 9 && isBusy) return { code: 'Precondition', message: ANY_TEXT }
       const released = model.queues.filter(({ name, settings, owner = session }) => {
@@ -212,7 +219,7 @@ function applyOnQueue(
         return isNamed && settings.deadLetter === queue.name && owner === session
       })
       const refused = refusedSourcesOf(model, queue.name)
-      if (isTarget(model, queue, [...released, ...refused]) || (isInUse && model.machineVersion >= 4))
+      if (isTarget(model, queue, [...released, ...refused]) || (isRefused && model.machineVersion >= 4))
         return { code: 'Precondition', message: ANY_TEXT }
       for (const source of released) {
         const { deadLetter: _to, maxAttempts: _most, retry: _rule, ...others } = source.settings
@@ -220,6 +227,7 @@ function applyOnQueue(
       }
       refused.forEach(unsetDeadLetter)
       deleteQueue(model, queue)
+      if (!command.strict) endOverride(model, session, queue)
       return undefined
     }
     case 'countQueue':

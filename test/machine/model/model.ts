@@ -29,6 +29,7 @@ import { alarmRejection, refusesCommand, refusesPublish } from './memory.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { isStreamOnly } from './permissions.ts'
 import { settingsWithPolicies } from './policies.ts'
+import { restrictPolicies } from './policy-commands.ts'
 import { isProtected } from './protection.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf, MessageJudge, messageUsageOf, quotaOwnerOf } from './quotas.ts'
@@ -63,6 +64,7 @@ import { expiriesOf } from './stream-keys.ts'
 import { decisionFor, dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { failedAheadOfSuccessors, noteSuccessor, supersede } from './superseded.ts'
 import { attributesAsRead } from './texts.ts'
+import { noteUse } from './use.ts'
 import { mayPublish, recheckQueues } from './users.ts'
 
 /** A timed event. Events with the same time happen in the order of `kind`, then of `id`. */
@@ -112,6 +114,7 @@ export class Model extends ModelState {
   /** The messages that the current transaction acknowledges or rejects. */
   private ending: readonly ModelMessage[] = []
   private mustRecheck = false
+  private mustRestrict = false
   private receipt: Receipt | undefined
 
   /** From now on the rules of this version hold. */
@@ -126,6 +129,7 @@ export class Model extends ModelState {
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
     const isRaisedTo7 = this.machineVersion < 7 && version >= 7
+    this.mustRestrict ||= this.machineVersion < 10 && version >= 10
     this.machineVersion = Math.max(this.machineVersion, version)
     if (isRaisedTo7) adoptQueues(this)
     this.mustRecheck ||= isRaisedTo7
@@ -149,6 +153,8 @@ export class Model extends ModelState {
       recheckQueues(this)
       this.finish()
     }
+    if (this.mustRestrict) restrictPolicies(this)
+    this.mustRestrict = false
     passTime(this)
     for (const queue of this.queues) checkRate(this, queue)
     for (let due = this.nextDue(); due !== undefined && due.atMs <= this.timeMs; due = this.nextDue()) {
@@ -247,6 +253,8 @@ export class Model extends ModelState {
     if (this.quotaOwnerOfFrame(frame) !== undefined) return true
     // The model learns only after an entry which messages the retention has removed.
     const command = frame.kind === 'control' ? frame.command : undefined
+    const setsLimits = /Retention|Policy|declareStream/.test(command?.type ?? '')
+    if (setsLimits && this.machineVersion >= 10 && this.protectedPatterns.size > 0) return this.streams.length > 0
     if (frame.kind === 'feed' || command?.type === 'declareGroup' || command?.type === 'seekGroup')
       return this.streams.length > 0
     if (
@@ -441,6 +449,7 @@ export class Model extends ModelState {
     const isByName =
       destinedQueue(topic) !== undefined || /^$|\.amq\.default$/.test(destinedExchange(topic)?.exchange ?? '-')
     if (protocol === undefined || !isByName || this.rejectionOfDestination(session, topic, {})) return
+    for (const each of [...this.queuesOf(topic), ...this.streamsOf(topic, {})]) noteUse(this, session, each)
     for (const queue of this.queuesOf(topic)) shareQueue(this, queue, protocol)
     for (const stream of protocol === 'sdk' ? [] : this.streamsOf(topic, {})) {
       if (isForeign(stream, protocol)) shareRetention(this, stream, {}, LIMITS, false)

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { has, isPolicymakerOf } from './permissions.ts'
 import { type ModelPolicy, policiesOfQueue, retentionWithPolicies } from './policies.ts'
+import { wouldDelete } from './protected-messages.ts'
 import { afterChangedSettings, type CommandResult } from './queues.ts'
 import { ANY_TEXT, type ModelSession, type ModelState } from './state.ts'
 import { retain } from './streams.ts'
@@ -33,7 +34,7 @@ export function applyPolicyCommand(model: ModelState, session: ModelSession, com
     has(model, session, permission, names),
   )
   if (forwards && !mayForward && !has(model, session, 'admin')) return rejected('Forbidden')
-  const { pattern, definition, applyTo = 'all', priority = 0, amqpOnly = false } = command
+  const { pattern, definition, applyTo = 'all', priority = 0, amqpOnly = model.machineVersion >= 10 } = command
   if (pattern === '(') return rejected('Validation')
   const isByOperator = forwards && !has(model, session, 'admin')
   const added: ModelPolicy = {
@@ -52,7 +53,20 @@ export function applyPolicyCommand(model: ModelState, session: ModelSession, com
   return replacePolicies(model, [...others, added])
 }
 
-function replacePolicies(model: ModelState, policies: ModelPolicy[]): undefined {
+function replacePolicies(model: ModelState, policies: ModelPolicy[]): CommandResult | undefined {
+  if (wouldDelete(model, model, { policies })) return rejected('Forbidden')
+  followingPolicies(model, () => Object.assign(model, { policies }))
+  return undefined
+}
+
+/** At the upgrade to version 10, the policies leave the objects of other protocols, and no stream loses a message. */
+export function restrictPolicies(model: ModelState): void {
+  for (const stream of model.streams.filter(({ amqp }) => !amqp)) {
+    const effective = retentionWithPolicies(model, stream)
+    const limits = Object.entries(stream.retention) as [keyof typeof effective, number][]
+    stream.retention = Object.fromEntries(limits.map(([name, own]) => [name, Math.max(own, effective[name] ?? own)]))
+  }
+  const policies = model.policies.map((each) => (each.amqpOnly ? each : { ...each, amqpOnly: true }))
   followingPolicies(model, () => Object.assign(model, { policies }))
 }
 

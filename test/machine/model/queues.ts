@@ -17,6 +17,7 @@ import { callerOf, isForeign, noteDefaults, shareQueue, withoutDefaults } from '
 import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
 import { has } from './permissions.ts'
+import { wouldDelete } from './protected-messages.ts'
 import { isProtected } from './protection.ts'
 import { excessOf, excessOfAttributes } from './quotas.ts'
 import { forgetUnlimited } from './round-robin.ts'
@@ -96,6 +97,12 @@ export function deleteQueue(model: ModelState, queue: ModelQueue): void {
   model.consumers = model.consumers.filter((each) => each.queue !== queue)
   suspendBindings(model, queue)
   removeBindings(model, ({ to }) => to === `#${queue.name}`)
+}
+
+export function endOverride(model: ModelState, session: ModelSession, { name }: ModelQueue): void {
+  if (model.machineVersion < 10 || !has(model, session, 'manage')) return
+  model.overrides = model.overrides.filter(({ pattern }) => pattern !== name)
+  endSparing(model)
 }
 
 export function purge(model: ModelState, queue: ModelQueue): { ready: number; delayed: number } {
@@ -215,6 +222,7 @@ export function configure(
       ? { durable: durable ?? true, exclusive: exclusive ?? false, ...settings }
       : { ...is, ...Object.fromEntries(fixed) }
     if (!isDeepStrictEqual(is, wanted)) return { code: 'Precondition', message: ANY_TEXT }
+    if (!isKept && wouldDelete(model, existing, { settings })) return { code: 'Forbidden', message: ANY_TEXT }
     use(model, existing)
     if (isKept) return noteAuthor(model, session, existing, existing.settings)
   }
@@ -286,6 +294,10 @@ export function override(
     model.overrides = former
     return { code: 'Precondition', message: ANY_TEXT }
   }
+  const { overrides } = model
+  model.overrides = former
+  if (wouldDelete(model, model, { overrides })) return { code: 'Forbidden', message: ANY_TEXT }
+  model.overrides = overrides
   const isAffected = ({ name }: ModelQueue) => model.machineVersion < 5 || matches(pattern.split('.'), name.split('.'))
   afterChangedSettings(model, model.queues.filter(isAffected))
   return undefined

@@ -191,6 +191,7 @@ interface ModelOrigin {
 }
 
 export interface ModelQueue {
+  usedBy?: Set<string | undefined>
   deletedSources?: string[]
   /** It had no `perKey` at the upgrade to version 6, so SQS's receives get its keys in order as before. */
   keepsKeyOrder?: boolean
@@ -427,6 +428,7 @@ export interface ModelPartition {
 }
 
 export interface ModelStream {
+  usedBy?: Set<string | undefined>
   deletedSources?: string[]
   origin?: ModelOrigin
   config?: string | undefined

@@ -12,8 +12,8 @@ import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { has, maySubscribe, streamDeleted } from './permissions.ts'
 import { retentionWithPolicies } from './policies.ts'
-import { isProtected } from './protection.ts'
-import { deleteQueue, isTarget } from './queues.ts'
+import { isProtectedStream, wouldDelete } from './protected-messages.ts'
+import { deleteQueue, endOverride, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, hasDiskQuota } from './quotas.ts'
 import { streamAppeared } from './revocation.ts'
 import {
@@ -26,6 +26,7 @@ import {
   type ModelStream,
 } from './state.ts'
 import { DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
+import { isInUse, isSpared } from './use.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 export type StreamCommand = Exclude<Extract<ModelCommand, { readonly stream: string }>, { readonly queue: string }>
@@ -69,7 +70,9 @@ export function applyStreamCommand(
       return undefined
     case 'deleteStream': {
       const groups = model.queues.filter(({ group }) => group?.stream === stream)
-      if ([{ name: stream.name }, ...groups].some((each) => isProtected(model, each))) return rejected('Forbidden')
+      if (isProtectedStream(model, stream)) return rejected('Forbidden')
+      if (isSpared(model, session, stream) || (command.ifUnused && isInUse(model, stream)))
+        return rejected('Precondition')
       if (command.ifEmpty && stream.deadLetters) return rejected('Precondition')
       if (command.ifLatest && !isStore(stream)) return rejected('Precondition')
       const refused = refusedSourcesOf(model, stream.name)
@@ -87,6 +90,7 @@ export function applyStreamCommand(
       }
       refused.forEach(unsetDeadLetter)
       for (const queue of groups) deleteQueue(model, queue)
+      for (const queue of command.strict ? [] : groups) endOverride(model, session, queue)
       removeBindings(model, ({ to }) => to === `#${stream.name}`)
       model.streams = model.streams.filter((each) => each !== stream)
       streamDeleted(model, stream)
@@ -98,6 +102,7 @@ export function applyStreamCommand(
     case 'setRetention':
       if (!isRetention(command.retention)) return rejected('Validation')
       if (isStore(stream)) return rejected('Precondition')
+      if (wouldDelete(model, stream, { retention: command.retention })) return rejected('Forbidden')
       stream.retention = command.retention
       for (const partition of stream.partitions) partition.grace = undefined
       for (const limit of LIMITS) stream.origin?.unchosen.delete(limit)
@@ -131,8 +136,12 @@ function declare(
     return rejected('Validation')
   const known = model.streamNamed(name)
   const caller = callerOf(model, command.defaults)
+  const { ageMs } = retention
+  const choosesAge = ageMs !== undefined && known?.origin?.unchosen.has('ageMs') && !caller.names.includes('ageMs')
+  const deletes = choosesAge && wouldDelete(model, known!, { retention: { ...known!.retention, ageMs } })
   if (known !== undefined && ifAbsent) {
     if (!isForeign(known, caller.protocol) || command.validateOnly) return undefined
+    if (deletes) return rejected('Forbidden')
     shareRetention(model, known, retention, caller.names, !known.config && Boolean(command.config))
     known.config ||= command.config
     const binds = bind.includes(name) && known.origin!.unchosen.has('binding')
@@ -154,7 +163,8 @@ function declare(
       : (excessOfCluster(model, 'partitions', partitions - (known?.partitions.length ?? 0)) ??
         lockOut ??
         excessOfStream(model, session.user, known, { ...keyLimits, partitions }))) ??
-    (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
+    (known === undefined ? excessOf(model, session.user, 'queues') : undefined) ??
+    (deletes ? rejected('Forbidden') : undefined)
   if (rejection !== undefined || command.validateOnly) return rejection
   const empty = {
     segmentBytes: SEGMENT_BYTES,

@@ -24,7 +24,7 @@ export const policyRows: Rows<Extract<ControlCommand, { readonly policy: string 
       definition: drawDefinition(random, operator ? 0.03 : 1),
       applyTo: random.maybe(0.3, ...policyTargets),
       priority: random.maybe(0.5, -1, 1, 2),
-      amqpOnly: random.maybe(0.15, true),
+      amqpOnly: random.maybe(0.9, true, false, false, false, false, false),
     }
   },
   removePolicy: ({ random, model }) => {

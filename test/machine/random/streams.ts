@@ -100,6 +100,7 @@ export const streamRows: Rows<StreamCommand> = {
       stream,
       ifEmpty: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false),
       strict: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false),
+      ifUnused: draw.random.maybe(0.3, true, true, false),
       ifLatest: draw.random.maybe(0.3, true, false),
       // Only compacted streams heed this. These logs have none: test/streams/cleaning/random.test.ts deletes those.
       emptyAt: draw.random.maybe(0.2, ['1-0', 0] as const),

@@ -124,11 +124,14 @@ describe('The TTL of a list or a stream', () => {
     expect(run(expire(100), expire(0))).toMatchObject([{ code: 'Precondition' }, { code: 'Precondition' }])
   })
 
-  it('is accepted for a stream whose only Redis group has been destroyed', () => {
-    const { client, run } = redisScene()
+  it.each([
+    [9, { count: 1 }],
+    [10, { code: 'Precondition' }],
+  ])("for another protocol's stream that has had a Redis group is, in version %i, %j", (version, result) => {
+    const { client, run } = redisScene(version)
     client.control({ type: 'declareStream', stream: name, retention: {} })
     run({ type: 'createGroup', name, group: 'g', creates: false }, { type: 'deleteGroup', name, group: 'g' })
-    expect(run(expire(100))).toEqual([{ count: 1 }])
+    expect(run(expire(100))).toMatchObject([result])
   })
 
   it('is refused for a stream that gets dead letters', () => {

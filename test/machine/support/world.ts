@@ -74,6 +74,7 @@ export class World {
       readonly user?: string
       readonly isLocal?: boolean
       readonly trusted?: boolean
+      readonly protocol?: string
     } = {},
   ): Client {
     const { node = 'n1', bootId = 1, leaseMs = 60_000, detachGraceMs = 1000, user, isLocal, trusted } = options
@@ -90,6 +91,7 @@ export class World {
       ...(user && { user }),
       ...(isLocal && { isLocal }),
       ...(trusted && { trusted }),
+      ...(options.protocol && { protocol: options.protocol }),
     })
     if (effect?.type !== 'attached') throw new Error('the session was not opened')
     return new Client(this, effect)

@@ -26,7 +26,7 @@ async function cleanedAfter({ world, clean, fetch }: Topic, ms: number): Promise
 
 describe('the configs', () => {
   it.each([
-    [{}, 600_000],
+    [{}, 7 * 86_400_000 + 300_000],
     [{ 'segment.ms': '5000' }, 5_000],
     [{ 'max.compaction.lag.ms': '7000' }, 7_000],
     [{ ...PROMPT, 'min.compaction.lag.ms': '9000' }, 9_000],
@@ -83,6 +83,7 @@ it("A topic that gains compaction loses the limits of RabbitMQ's policies", asyn
     pattern: '^c$',
     definition: { 'max-length-bytes': 1 },
     applyTo: 'streams',
+    amqpOnly: false,
   })
   expect(retention()).toEqual({ bytes: 1 })
   topic.configure(PROMPT)

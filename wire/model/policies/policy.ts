@@ -35,7 +35,7 @@ export interface Policy extends PolicyName {
   readonly applyTo?: PolicyTarget | undefined
   /** Of the policies that match a name, only the one with the highest priority applies. Default 0. */
   readonly priority?: number | undefined
-  /** True: the policy skips the queues and streams that other protocols than AMQP have created. Default false. */
+  /** False: the policy also matches the queues and streams that other protocols than AMQP have created. Default true. */
   readonly amqpOnly?: boolean | undefined
 }
 
@@ -214,5 +214,5 @@ export function policyProblem(fields: Unchecked<Policy>): string | undefined {
 export function listedPolicyOf(fields: Policy): ListedPolicy {
   const { policy, virtualHost = '/', operator = false, pattern, applyTo = 'all', priority = 0 } = fields
   const definition = Object.fromEntries(Object.entries(fields.definition).sort(([a], [b]) => (a < b ? -1 : 1)))
-  return { policy, virtualHost, operator, pattern, definition, applyTo, priority, amqpOnly: fields.amqpOnly ?? false }
+  return { policy, virtualHost, operator, pattern, definition, applyTo, priority, amqpOnly: fields.amqpOnly ?? true }
 }

@@ -84,7 +84,7 @@ export class Expression {
 }
 
 /** Throws MeshError LimitExceeded once the counter's budget is used up. */
-export function matchesWithinBudget(regex: Regex, name: string, counter: StepCounter): boolean {
+function matchesWithinBudget(regex: Regex, name: string, counter: StepCounter): boolean {
   if (counter.steps < STEPS_MAX) return regex.matches(Buffer.from(name), counter)
   throw new MeshError(
     'LimitExceeded',

@@ -1,6 +1,5 @@
 /** Translates RabbitMQ's policies and operator policies to those of the cluster, and reports what does not carry over. */
 
-import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
 import {
   type Policy,
   type PolicyDefinition,
@@ -8,51 +7,22 @@ import {
   policyKeyProblem,
   policyProblem,
 } from '../../../../wire/model/policies/policy.ts'
-import { Regex, type StepCounter } from '../../../../wire/model/policies/regex.ts'
-import { matchesWithinBudget } from './expression.ts'
+import { Regex } from '../../../../wire/model/policies/regex.ts'
 import type { FilePolicy } from './file.ts'
 import type { Host } from './host.ts'
-import type { Topology } from './topology.ts'
 
-export function translatePolicies(host: Host, { queues, streams }: Topology): Policy[] {
-  const { namespace, file } = host
-  const foreign = [...queues, ...streams]
-    .filter(([name, { amqp }]) => amqp === undefined && namespace.contains(name))
-    .map(([name]) => namespace.localName(name))
-  return [
-    ...translateKind(host, file.policies, false, foreign),
-    ...translateKind(host, file.operatorPolicies, true, foreign),
-  ]
+export function translatePolicies(host: Host): Policy[] {
+  return [...translateKind(host, host.file.policies, false), ...translateKind(host, host.file.operatorPolicies, true)]
 }
 
-/**
- * Converts a policy from RabbitMQ's format, without validating it.
- *
- * The policy was written for AMQP queues, so it is restricted to them if it would also affect others. That is the case
- * if its pattern matches a name in `foreign` (the queues and streams of other protocols). It is also the case if the
- * pattern is so general that it matches the cluster's dead-letter queue, as `.*` does.
- */
-export function policyOf(
-  given: FilePolicy,
-  operator: boolean,
-  foreign: readonly string[] = [],
-  counter?: StepCounter,
-): Policy {
+/** Converts a policy from RabbitMQ's format, without validating it. */
+export function policyOf(given: FilePolicy, operator: boolean): Policy {
   const { name, vhost, pattern, priority } = given
-  const regex = Regex.compile(pattern)
-  const names = vhost === '/' ? [DEAD_LETTERS, ...foreign] : foreign
-  const amqpOnly =
-    typeof regex !== 'string' && names.some((each) => matchesWithinBudget(regex, each, counter ?? { steps: 0 }))
   const [applyTo, definition] = [given['apply-to'] as PolicyTarget, given.definition as PolicyDefinition]
-  return { policy: name, virtualHost: vhost, operator, pattern, definition, applyTo, priority, amqpOnly }
+  return { policy: name, virtualHost: vhost, operator, pattern, definition, applyTo, priority }
 }
 
-function translateKind(
-  host: Host,
-  all: readonly FilePolicy[],
-  operator: boolean,
-  foreign: readonly string[],
-): Policy[] {
+function translateKind(host: Host, all: readonly FilePolicy[], operator: boolean): Policy[] {
   const kind = operator ? 'operator policy' : 'policy'
   const policies: Policy[] = []
   // If a policy cannot be imported, skip all policies of lower priority too. They would otherwise apply to the skipped
@@ -71,7 +41,7 @@ function translateKind(
       return problem === undefined
     })
     const definition = Object.fromEntries(supported)
-    const policy = policyOf({ ...given, vhost: host.file.name, definition }, operator, foreign, host.counter)
+    const policy = policyOf({ ...given, vhost: host.file.name, definition }, operator)
     const regex = Regex.compile(given.pattern)
     const problem = typeof regex === 'string' ? `its pattern cannot be used: ${regex}` : policyProblem(policy)
     if (problem === undefined) policies.push(policy)

@@ -50,7 +50,7 @@ export async function translate(
   const virtualHostMetadata = hosts.flatMap(translateMetadata)
   const topology = new Topology(current)
   for (const host of hosts) topology.add(host)
-  const policies = hosts.flatMap((host) => translatePolicies(host, topology))
+  const policies = hosts.flatMap(translatePolicies)
   const queues = [...topology.imported.queue].map(([queue, boundTo]) => {
     const { durable = true, ...settings }: QueueSettings = topology.queues.get(queue)!
     return { queue, durable, settings: settings as ChangeableSettings, boundTo }

@@ -10,7 +10,7 @@ import type { AdapterHost } from '../../shared/adapter.ts'
 import { parseFields } from '../definitions/file.ts'
 import type { Omission } from '../definitions/host.ts'
 
-export type Services = Pick<AdapterHost, 'publicFacts' | 'viewOf' | 'auditOf' | 'may' | 'access' | 'config'>
+export type Services = Pick<AdapterHost, 'publicFacts' | 'viewOf' | 'auditOf' | 'may' | 'access' | 'cluster' | 'config'>
 
 export interface Call {
   readonly services: Services

@@ -28,7 +28,7 @@ export function policyRoutes(operator: boolean) {
       })
       const policy = policyOf(given, operator)
       // Keep the existing policy's `amqpOnly` flag, since a request in RabbitMQ's format cannot specify it.
-      await call.client.admin.setPolicy({ ...policy, amqpOnly: policy.amqpOnly || previous?.amqpOnly })
+      await call.client.admin.setPolicy({ ...policy, amqpOnly: previous?.amqpOnly })
       return stored(previous !== undefined)
     },
     async delete(call: Call, vhost: string, name: string): Promise<Reply> {

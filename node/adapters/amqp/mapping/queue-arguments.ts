@@ -236,14 +236,16 @@ export function checkEquivalence(
 /**
  * Returns the settings to change when an AMQP client declares a queue that another protocol has created. These are the
  * settings named by the declaration's arguments. RabbitMQ's defaults for `overflow` and `maxAttempts` are added only
- * where the queue has no value yet.
+ * where the queue has no value yet. `x-expires` is left out, since it would delete the other protocol's queue.
  */
 export function chosenSettings(current: QueueSettings, wanted: QueueSettings): QueueSettings {
   const named = Object.keys(wanted.amqp!).flatMap((name) => knownArguments[name]?.setting ?? [])
   const implied = (['overflow', 'maxAttempts'] as const).filter((name) => current[name] === undefined)
   // Leave out an unchanged dead-letter target. Setting a target needs permissions, even if it is the current target.
   const isNeeded = (name: keyof QueueSettings) =>
-    wanted[name] !== undefined && (name !== 'deadLetter' || !isDeepStrictEqual(current[name], wanted[name]))
+    wanted[name] !== undefined &&
+    name !== 'expiresMs' &&
+    (name !== 'deadLetter' || !isDeepStrictEqual(current[name], wanted[name]))
   return Object.fromEntries([...named, ...implied].filter(isNeeded).map((name) => [name, wanted[name]]))
 }
 
@@ -254,7 +256,7 @@ export function chosenSettings(current: QueueSettings, wanted: QueueSettings): Q
 export function checkCompatible(host: Namespace, queue: string, current: QueueSettings, wanted: QueueSettings): void {
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {
     const setting = knownArguments[name]?.setting
-    if (setting === undefined) continue
+    if (setting === undefined || (setting === 'expiresMs' && current.expiresMs === undefined)) continue
     const [is, requested] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
     if (is !== requested) throw inequivalent(name, named(host, 'queue', queue), shown(value), is ?? 'none')
   }

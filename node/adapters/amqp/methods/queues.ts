@@ -34,7 +34,7 @@ interface Counts {
   readonly consumers: number
 }
 
-type Services = Pick<AdapterHost, 'auditOf' | 'config' | 'publicFacts' | 'viewOf'>
+type Services = Pick<AdapterHost, 'auditOf' | 'cluster' | 'config' | 'publicFacts' | 'viewOf'>
 
 const none: Counts = { ready: 0, consumers: 0 }
 /** The number of queue deletions that each connection awaits. The channels of a connection share one `Namespace`. */
@@ -157,7 +157,7 @@ export class Queues {
     await this.#raw
       .command(await streamDeletion(this.#services, this.#raw.session, this.#host.fullName(queue), conditions))
       .catch((error: unknown) => {
-        throw conditions.ifEmpty && hasCode(error, 'Precondition')
+        throw hasCode(error, 'Precondition') && (error as Error).message.endsWith('has messages')
           ? new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
           : error
       })

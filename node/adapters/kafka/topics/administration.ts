@@ -2,7 +2,6 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
-import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { reportNameConflict, VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
 import { NO_UUID, type Request } from '../codec/types.ts'
 import { attempt, Code, type Failure, KafkaError, type Translation } from '../errors.ts'
@@ -88,33 +87,17 @@ function declarationOf(stream: string, configs: Configs) {
  * Binds a stream to its own name, as creating it through Kafka would have done. Called when a Kafka client would have
  * auto-created the topic, but a client of another protocol created the stream first.
  */
-export async function joinAtFirstUse({ view, may, raw }: RequestContext, name: string): Promise<void> {
-  if (view.streamMetadata(name)?.isBindingMissing !== true || !may('subscribe', name) || !may('configure stream', name))
-    return
+export async function joinAtFirstUse(context: RequestContext, name: string): Promise<void> {
+  if (joinable(context, name) === undefined) return
   // Failing to add the binding is ignored, since a consumer needs metadata even without a quorum. The next request
   // tries again.
-  await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
+  await context.raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
 }
 
-/**
- * Serves CreateTopics for a stream that a client of another protocol has already created. The stream gets the settings
- * that it would have had as a new Kafka topic.
- */
-async function joinTopic(
-  { view, raw, may }: RequestContext,
-  name: string,
-  topic: Request<'CreateTopics'>['topics'][number],
-): Promise<void> {
+/** Returns the stream if it lacks the binding to its own name, and the user may add that. */
+function joinable({ view, may }: RequestContext, name: string) {
   const stream = view.streamMetadata(name)
-  if (stream?.protocol === undefined || stream.protocol === Protocol.kafka || !may('configure stream', name)) return
-  const partitions = partitionsOf(topic) ?? 1
-  await raw.command({ ...declarationOf(name, checkedConfigs(topic.configs)), ifAbsent: true })
-  // Add partitions only to a stream that never had a message. Otherwise the order within each key would break.
-  if (partitions <= stream.partitions || view.streamCounts(name)?.appended !== 0) return
-  await raw.command({ type: 'growStream', stream: name, partitions }).catch((error: unknown) => {
-    if (!(error instanceof MeshError) || error.retryable) throw error
-    throw new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already, and ${error.message}`)
-  })
+  return stream?.isBindingMissing && may('subscribe', name) && may('configure stream', name) ? stream : undefined
 }
 
 export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOnly }, context) => {
@@ -123,17 +106,22 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
   const create = async (topic: (typeof topics)[number]) => {
     const name = permittedName(context, topic.name, Code.invalidTopic)
     await context.catchUp()
-    const kind = host.publicFacts.kindOf(name)
-    const join = async () => {
-      if (!validateOnly) await joinTopic(context, name, topic)
-      return new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already`)
+    const exists = () => new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already`)
+    if (host.publicFacts.kindOf(name) === 'stream') {
+      // Another protocol's stream becomes a topic if it lacks only its binding. Its settings never change here.
+      const known = joinable(context, name)
+      if (known === undefined || topic.configs.length > 0 || (partitionsOf(topic) ?? 1) > known.partitions)
+        throw exists()
+      await context.raw.command({ ...declarationOf(name, {}), ifAbsent: true, validateOnly })
+      const configs = describedConfigs(effectiveConfigsOf(known, host.cluster.otherVoters))
+      const replicationFactor = brokers.replicas.length
+      return { numPartitions: known.partitions, replicationFactor, configs, topicId: topicIdOf(context, known) }
     }
-    if (kind === 'stream') throw await join()
     checkNoQueue(context, name)
     const configs = checkedConfigs(topic.configs)
     const partitions = partitionsOf(topic) ?? host.options.partitions ?? 1
-    await createTopic(name, { partitions, configs, validateOnly }).catch(async (error: unknown) => {
-      throw error instanceof MeshError && error.code === 'Conflict' ? await join() : error
+    await createTopic(name, { partitions, configs, validateOnly }).catch((error: unknown) => {
+      throw error instanceof MeshError && error.code === 'Conflict' ? exists() : error
     })
     const stream = view.streamMetadata(name)
     const described = {

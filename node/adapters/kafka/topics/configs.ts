@@ -14,9 +14,10 @@ import {
   configOf,
   configsOf,
   consistent,
-  defaultOf,
   defaultsOf,
   effectiveConfigsOf,
+  foreignConfigsOf,
+  isForeign,
   listOf,
   settings,
   streamSettingsOf,
@@ -50,9 +51,9 @@ export function checkedConfigs(given: readonly GivenConfig[]): Configs {
 }
 
 export function describedConfigs(configs: Configs, withSynonyms = false) {
-  return Object.entries(settings).map(([name, { type }]) => {
+  return Object.entries(settings).map(([name, { type, initial }]) => {
     const own = name in configs ? [{ name, value: configs[name], source: Source.topic }] : []
-    const all = [...own, { name, value: defaultOf(configs, name), source: Source.initial }]
+    const all = [...own, { name, value: initial, source: Source.initial }]
     const [{ value, source }] = all as [(typeof all)[number]]
     return {
       name,
@@ -84,7 +85,7 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
   return { results }
 }
 
-/** AlterConfigs replaces all configs: those that the request does not name are reset to their defaults. */
+/** AlterConfigs replaces all configs that Kafka's clients have set: it resets those that the request does not name. */
 export const alterConfigs: Handler<'AlterConfigs'> = async ({ resources, validateOnly }, context) => ({
   responses: await forEachAltered(context, resources, (each) =>
     alter(context, each, validateOnly, () => checkedConfigs(each.configs)),
@@ -134,12 +135,16 @@ async function alter(
   // The changes are first validated against empty configs, since Kafka reports an invalid config before a missing
   // topic.
   change({})
+  const isSet = (name: string) => configs.some((each) => each.name === name && each.configOperation !== Change.delete)
   await context.catchUp()
   for (;;) {
     const stream = await findStream(context, resourceName)
     // Apply the change to the topic's own retention, and not to the retention in effect. Otherwise a limit from a
     // policy would be stored in the topic.
-    const changedConfigs = change(configsOf(stream))
+    const kept = Object.fromEntries(Object.entries(foreignConfigsOf(stream)).filter(([name]) => !isSet(name)))
+    const own = Object.fromEntries(Object.entries(change(configsOf(stream))).filter(([name]) => !(name in kept)))
+    // Kafka's default of seven days is only for the topics that Kafka has created.
+    const changedConfigs = { ...(isForeign(stream) && { 'retention.ms': '-1' }), ...own, ...kept }
     checkReplicas(changedConfigs, context.host.cluster.otherVoters, configsOf(stream))
     const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }
     const { count } = stream.retention
@@ -151,6 +156,7 @@ async function alter(
       validateOnly,
       ...wanted,
       retention,
+      config: streamSettingsOf(own).config,
     } as const
     try {
       await context.raw.command(command)

@@ -4,7 +4,7 @@
  * from the JSON (node/streams/cleaning/schedule.ts). Configs that have no effect in meshmq are stored and returned.
  */
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
-import { CLEANING_DELAY_MS, type RetentionLimits, type StreamMetadata } from '../../../../wire/model/stream.ts'
+import type { RetentionLimits, StreamMetadata } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
 
 export const ConfigType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
@@ -73,11 +73,6 @@ export type Configs = Readonly<Record<string, string>>
 
 export function configOf(configs: Configs, name: string): string {
   return configs[name] ?? settings[name]!.initial
-}
-
-export function defaultOf(configs: Configs, name: string): string {
-  const isForCleaner = name === 'segment.ms' && listOf(configOf(configs, 'cleanup.policy')).includes('compact')
-  return isForCleaner ? String(CLEANING_DELAY_MS) : settings[name]!.initial
 }
 
 export function listOf(value: string): string[] {
@@ -171,6 +166,23 @@ export function configsOf(stream: StreamMetadata): Configs {
   if (retention.ageMs !== ageMs) configs['retention.ms'] = String(ageMs ?? -1)
   if (retention.bytes !== bytes) configs['retention.bytes'] = String(bytes ?? -1)
   return configs
+}
+
+/**
+ * Returns the configs that other protocols have decided. A Kafka client changes one only by naming it, and resetting
+ * the topic's configs leaves them.
+ */
+export function foreignConfigsOf(stream: StreamMetadata): Configs {
+  const stored = storedConfigs(stream.config)
+  const foreign = Object.entries(configsOf(stream)).filter(([name, value]) => value !== stored[name])
+  // `configsOf` shows no age limit for a compacted topic, or if it equals Kafka's default.
+  const hasAge = isForeign(stream) && !('retention.ms' in stored)
+  return { ...(hasAge && { 'retention.ms': String(stream.retention.ageMs ?? -1) }), ...Object.fromEntries(foreign) }
+}
+
+/** Whether a client of another protocol has created the stream. */
+export function isForeign({ protocol = Protocol.kafka }: StreamMetadata): boolean {
+  return protocol !== Protocol.kafka
 }
 
 /**

@@ -29,9 +29,9 @@ async function readsOf(connection: Connection): Promise<Reads> {
   return reads
 }
 
-async function pageOf(connection: Connection, { view }: Reads, database: number, cursor: number, count: number) {
-  const page = view.scanKeys(database, cursor, count)
-  return (await expireDueKeys(connection, page.names)) ? view.scanKeys(database, cursor, count) : page
+async function pageOf(connection: Connection, { view }: Reads, ...query: Parameters<Reads['view']['scanKeys']>) {
+  const page = view.scanKeys(...query)
+  return (await expireDueKeys(connection, page.names)) ? view.scanKeys(...query) : page
 }
 
 function checkPattern(pattern: Buffer | undefined): void {
@@ -54,7 +54,9 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   const { database } = connection
   const { redis } = connection.services.host
   const reads = await readsOf(connection)
-  const { names, cursor } = await pageOf(connection, reads, database, Number(word(args[1])), Math.max(count, PAGE_KEYS))
+  const [from, most] = [Number(word(args[1])), Math.max(count, PAGE_KEYS)]
+  const withSpared = type === 'shared' || type === 'protected'
+  const { names, cursor } = await pageOf(connection, reads, database, from, most, withSpared)
   const keys: Buffer[] = []
   for (const name of names) {
     const key = keyOf(name, database)
@@ -67,9 +69,14 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   return [String(cursor), keys]
 }
 
-async function* pagesOf(connection: Connection, reads: Reads, database: number): AsyncIterable<readonly string[]> {
+async function* pagesOf(
+  connection: Connection,
+  reads: Reads,
+  database: number,
+  withSpared = false,
+): AsyncIterable<readonly string[]> {
   for (let from = 0; ; await nextTurn(systemClock)) {
-    const { names, cursor } = await pageOf(connection, reads, database, from, PAGE_KEYS)
+    const { names, cursor } = await pageOf(connection, reads, database, from, PAGE_KEYS, withSpared)
     yield names
     if (cursor === 0) return
     from = cursor
@@ -103,7 +110,7 @@ async function refuseProtected(connection: Connection, reads: Reads, databases: 
   const { host } = connection.services
   const patterns = host.redis.protectedPatterns
   for (const database of patterns.length === 0 ? [] : databases) {
-    for await (const names of pagesOf(connection, reads, database)) {
+    for await (const names of pagesOf(connection, reads, database, true)) {
       const name = names.find((each) => keyOf(each, database) && protectingPattern(patterns, each) !== undefined)
       if (name === undefined) continue
       host.auditOf((await connection.client()).session)?.rejected({ action: 'delete', subject: name }, 'Forbidden')

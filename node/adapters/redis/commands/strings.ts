@@ -14,7 +14,7 @@ import { checkedTtl } from './keys.ts'
 
 type Ttl = Operation<'put'>['ttlMs']
 
-const cannotReplace = refusal('a string cannot replace a queue or a stream on disk: delete the key first')
+const cannotReplace = refusal('a string cannot replace a queue or a stream on disk: use another key')
 
 /** Returns the key's string value: null if the key is missing, and undefined if it has another type. */
 function asString(current: Current): Uint8Array | null | undefined {

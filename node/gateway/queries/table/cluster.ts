@@ -142,8 +142,8 @@ export const clusterQueries = {
     isCheckedOnce: true,
     audit: { action: 'importDefinitions', subject: 'cluster', denials: 'all' },
     isSerial: true,
-    async answer(query, { dryRuns, session, machine }, { audit }) {
-      const result = await dryRuns.answer(session, machine, query)
+    async answer(query, { dryRuns, session, machine, node }, { audit }) {
+      const result = await dryRuns.answer(session, machine, query, node.members)
       if (result.refused !== undefined) audit(result.refused.code)
       return result
     },

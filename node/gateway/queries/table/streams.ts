@@ -9,9 +9,10 @@ import { count, object, readCursor, readOtherStream, sortedPaging, text } from '
 import { noSuchStreamError } from '../../reads/partition-reader.ts'
 import { encodePageAnswer, releasePage } from '../../reads/stream-reads.ts'
 import { deniedReads } from '../audit.ts'
-import { filteredListing, type Permission } from '../permissions.ts'
+import { filteredListing, needs, type Permission } from '../permissions.ts'
 import { findSharedMessages } from '../shared-messages.ts'
 import { consumerGroupRows, isPaged, listOf, PAGE_STREAMS_MAX, streamRows } from '../sized-answers.ts'
+import { useOf } from '../use.ts'
 import { EncodedAnswer, type Parsed, type QueryContext, type QueryTable } from './row.ts'
 
 const duration = (value: unknown) => (typeof value === 'number' && value >= 0 ? value : undefined)
@@ -93,6 +94,11 @@ export const streamQueries = {
     audit: deniedReads,
     answer: ({ name, search = '', offset = 0 }, { streams }) => streams.store(name).keys(search, offset),
   },
+  use: {
+    permission: needs('observe'),
+    audit: 'none',
+    answer: async ({ name }, { machine, node }) => (await useOf(machine, node.members, name)) ?? null,
+  },
   consumerGroups: {
     parse: { after: text },
     permission: filteredListing,
@@ -126,10 +132,15 @@ export const streamQueries = {
 /** The query that `done` gets has its cursor advanced past the messages that this reader skips. */
 function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   query: Read,
-  { streams }: QueryContext,
+  { streams, machine }: QueryContext,
   done: (due: Read) => void,
 ): void {
-  streams.whenReadable(query.name, query.cursor, (cursor) => done({ ...query, cursor }))
+  const end =
+    query.cursor.ends === undefined ? streams.followers.begin(machine.streams.idOf(query.name) ?? 0) : undefined
+  streams.whenReadable(query.name, query.cursor, (cursor) => {
+    end?.()
+    done({ ...query, cursor })
+  })
 }
 
 /** `wrap` builds the answer from the stats. Returns a promise only if keys have to be counted. */

@@ -64,6 +64,7 @@ const queueColumns = fieldsOf<Queue>()(
     predatesUnorderedReceives: since(6, flag, false),
     deadLetterAuthor: since(7, text, ''),
     deletedSources: since(7, joined('\0'), []),
+    usedBy: since(10, integer, 0),
   },
   [
     'bindings',

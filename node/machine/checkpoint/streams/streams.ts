@@ -61,6 +61,7 @@ export const streamSections = {
       refusesStoredUntilMs: since(6, real, 0),
       offload: since(6, flag, false),
       deletedSources: since(7, joined('\0'), []),
+      usedBy: since(10, integer, 0),
     },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
@@ -78,6 +79,7 @@ export const streamSections = {
           refusesStoredUntilMs,
           offload: stream.offload,
           deletedSources: stream.deletedSources,
+          usedBy: stream.usedBy,
         }
       }),
     restore({ name, creator, id, ageMs, bytes, count, ageCheck, machineDelay, wallDelay, ...fields }, into) {

@@ -29,9 +29,20 @@ import { quotaRejection, reservationRejection } from '../../state/quotas.ts'
 import { type Retention, type Session, type State, Stream, setCompacted } from '../../state/state.ts'
 import { recountStream, uncountStream } from '../../state/usage/streams.ts'
 import { Partition } from '../../stream/partition.ts'
-import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDefaults } from '../defaults.ts'
+import {
+  addDefaultBinding,
+  isSecondProtocol,
+  markChosen,
+  mergedRetention,
+  mergeRetention,
+  readDefaults,
+} from '../defaults.ts'
+import { inUseRejection } from '../deletion/in-use.ts'
+import { limitsRejection, messagesRejection, trimRejection } from '../deletion/protected-messages.ts'
+import { foreignRejection } from '../deletion/protocol-use.ts'
+import { hasPending, hasRecords, strictStreamRejection } from '../deletion/strict-deletion.ts'
+import { endOverride } from '../overrides.ts'
 import { type Command, type CommandResult, invalid, isIn, precondition } from '../result.ts'
-import { hasPending, hasRecords, strictStreamRejection } from '../strict-deletion.ts'
 import { bindStream, newBindings, problemOfPattern, unbindStream } from './bindings.ts'
 import { offloadAfter } from './bucket.ts'
 import { applyKeyLimits, keyLimitsOf, reservedBy } from './keys.ts'
@@ -86,7 +97,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const reservation = { ...reservedBy(keyLimits), partitions }
   const excess =
     (known === undefined ? quotaRejection(state, session.user, 'queues') : undefined) ??
-    reservationRejection(state, session.user, known, reservation)
+    reservationRejection(state, session.user, known, reservation) ??
+    (known && declaredAgeRejection(state, known, caller, fields))
   if (excess !== undefined || fields.validateOnly === true) return excess
 
   const retention = retentionOf(fields.retention as RetentionLimits)
@@ -127,6 +139,8 @@ function joinStream(
   if (!isSecondProtocol(stream, caller.protocol) || fields.validateOnly === true) return undefined
   const { bind, config = '' } = fields
   if (!isConfig(config)) return invalidConfig
+  const protection = declaredAgeRejection(state, stream, caller, fields)
+  if (protection !== undefined) return protection
   clearKeyTtl(state, stream)
   // Merge the retention only if neither the stream nor the declaration is compacted. A declaration does not change
   // whether a stream is compacted, and a compacted topic's retention would let an uncompacted stream grow forever.
@@ -138,6 +152,18 @@ function joinStream(
   if (Array.isArray(bind) && bind.includes(stream.name)) addDefaultBinding(state, session, stream, caller.protocol)
   state.workUnits += applyRetention(state, stream)
   return undefined
+}
+
+/** A declaration may lower a default limit. The stored messages outlast a lower count or size, but not an age. */
+function declaredAgeRejection(state: State, stream: Stream, { names }: ProtocolDefaults, fields: Fields) {
+  return limitsRejection(state, stream, () => {
+    const { ageMs } = mergedRetention(stream, retentionOf(fields.retention as RetentionLimits), names, false)
+    return { retention: { ...stream.retention, ageMs } }
+  })
+}
+
+function retentionRejection(state: State, stream: Stream, retention: Value): Rejection | undefined {
+  return limitsRejection(state, stream, () => ({ retention: retentionOf(retention as RetentionLimits) }))
 }
 
 export const setRetention = onStream((context, stream, _session, { retention }) =>
@@ -159,6 +185,8 @@ function changeRetention(
   if (problem !== undefined) return invalid(problem)
   if (stream.kind === 'store') return fixedRetention(stream.name)
   if (stream.kind === 'compacted' && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
+  const protection = retentionRejection(state, stream, retention)
+  if (protection !== undefined) return protection
   clearKeyTtl(state, stream)
   const previous = stream.retention
   for (const partition of stream.partitions) partition.grace = undefined
@@ -192,7 +220,11 @@ export const configureStream = onStream((context, stream, _session, fields) => {
     if (refusal !== undefined) return refusal
   }
   if (stream.kind === 'store') return fixedRetention(name)
-  if (fields.validateOnly === true) return undefined
+  const protection =
+    isCompacted && stream.kind !== 'compacted'
+      ? messagesRejection(context.state, stream)
+      : retentionRejection(context.state, stream, fields.retention)
+  if (protection !== undefined || fields.validateOnly === true) return protection
   // Cancel the cleaner's current pass only if the settings differ, since tools reapply the same configs often.
   if (config !== stream.config || isCompacted !== (stream.kind === 'compacted'))
     for (const { cleaning } of partitions) if (cleaning !== undefined) cleaning.revision++
@@ -235,7 +267,7 @@ export const growStream = onStream((context, { name, partitions, retention, defa
   })
 })
 
-export const trimStream = onStream((context, stream, _session, fields) => {
+export const trimStream = onStream((context, stream, session, fields) => {
   const { state } = context
   const { name, partitions } = stream
   const partition = typeof fields.partition === 'number' ? partitions[fields.partition] : undefined
@@ -245,6 +277,9 @@ export const trimStream = onStream((context, stream, _session, fields) => {
   if (!Number.isSafeInteger(offset) || (offset as number) < 0 || (offset as number) > partition.next) {
     return { code: 'OffsetGone', message: `the offset must be a whole number from 0 to ${partition.next}` }
   }
+  const rejection =
+    trimRejection(state, stream, partition, offset as number) ?? foreignRejection(state, session, stream)
+  if (rejection !== undefined) return rejection
   const { compacted } = partition
   state.streamTotals.count(partition, -1)
   // In a compacted partition, the trim stops before messages whose Kafka transactions may still be open.
@@ -279,14 +314,14 @@ export const removeStreamBinding = onStream(({ state }, stream, _session, { patt
 })
 
 /** Deletes the stream together with its groups. Deleting a stream that does not exist succeeds. */
-export function deleteStream(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
+export function deleteStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
   const { stream: name, ifEmpty } = fields
   const problem = typeof name === 'string' ? streamNameProblem(name) : 'the stream name is not a string'
   if (problem !== undefined) return invalid(problem)
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
-  const protection = streamProtectionRejection(state, stream)
+  const protection = streamProtectionRejection(state, stream) ?? foreignRejection(state, session, stream)
   if (protection !== undefined) return protection
   if (fields.ifLatest === true && stream.kind !== 'store') return precondition(notAStoreText(stream.name))
   if (
@@ -305,10 +340,11 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
   state.workUnits += stream.bindings.size + stream.partitions.length + queues.length + stream.redisGroups.size
-  const rejection = streamDeletionRejection(state, stream)
+  const rejection = streamDeletionRejection(state, stream) ?? inUseRejection(state, stream, fields)
   if (rejection !== undefined) return rejection
   state.streamDeadLetters.clear(stream.id)
   for (const queue of queues) deleteQueue(state, queue)
+  if (fields.strict !== true) for (const queue of queues) endOverride(state, session, queue)
   releaseRefusedSources(state, stream)
   state.workUnits += state.exchanges.countTo(stream)
   if (state.exchanges.countTo(stream) > 0) state.routes.clear()

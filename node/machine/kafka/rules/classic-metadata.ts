@@ -8,7 +8,7 @@ import { encodeName } from '../../../../wire/model/name-escape.ts'
 import type { State } from '../../state/state.ts'
 
 /** Decoding this many characters of base64 is one unit of a command's work. */
-const CHARACTERS_PER_WORK = 16
+export const CHARACTERS_PER_WORK = 16
 /** The client assignors whose `userData` field can be discarded, since it only repeats earlier assignments. */
 const STICKY_ASSIGNORS = ['sticky', 'cooperative-sticky']
 

@@ -5,6 +5,7 @@ import { isPlainList } from '../../backlog/plain-list.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { kindOf, visibleKindOf } from '../commands/keys.ts'
 import { countThatFits, poppable } from '../commands/lists.ts'
+import { isSpared } from '../rules/key-names.ts'
 import type { Element, TakenElements } from './taken-elements.ts'
 
 interface Removal {
@@ -43,7 +44,8 @@ function removalOf(
   elements: readonly Element[],
 ): Removal {
   const { backlog } = queue
-  if (operation.type === 'delete') return { messages: backlog.waiting, bytes: backlog.waitingBytes }
+  if (operation.type === 'delete' && !isSpared(state, queue.name))
+    return { messages: backlog.waiting, bytes: backlog.waitingBytes }
   if (operation.type === 'remove') return { messages: elements.length, bytes: sizeOf(elements) }
   if (operation.type !== 'pop' || !isPopAllowed(state, queue, operation)) return { messages: 0, bytes: 0 }
   const messages = Math.max(0, Math.min(operation.max, countThatFits(queue), poppable(state, queue) - removedBefore))

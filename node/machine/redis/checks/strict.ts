@@ -10,27 +10,48 @@ import {
   type Operation,
   type RedisTransaction,
 } from '../../../../wire/redis/operations.ts'
+import { trimRejection } from '../../commands/deletion/protected-messages.ts'
 import { precondition } from '../../commands/result.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { Entries } from '../commands/entries.ts'
 import { isSharedName, keyProtectionRejection, objectKindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
 import { trimmedPart, xrange } from '../commands/streams.ts'
+import { isSpared } from '../rules/key-names.ts'
 
 const writtenKinds = { put: 'value', push: 'list', append: 'stream' } as const
 
-export function strictRejection(scope: ReadScope, { operations, isStrict }: RedisTransaction): Rejection | undefined {
-  if (isStrict !== true || !scope.state.rules.hasStrictTransactions) return undefined
+export function strictRejection(scope: ReadScope, transaction: RedisTransaction): Rejection | undefined {
+  if (transaction.isStrict !== true || !scope.state.rules.hasStrictTransactions) return undefined
   const { state } = scope
-  return refusedWrite(state, operations) ?? protectedKey(state, operations) ?? truncatedRange(scope, operations)
+  const operations = withoutSparedDeletions(state, transaction.operations)
+  return refusedWrite(state, operations) ?? protectedKey(scope, operations) ?? truncatedRange(scope, operations)
 }
 
-/** Finds an operation that would delete a protected list or stream, or one of its groups, or would give it a TTL. */
-function protectedKey(state: State, operations: readonly Operation[]): Rejection | undefined {
+/** A DEL of another protocol's object does nothing, unless an earlier operation has used that queue as a list. */
+function withoutSparedDeletions(state: State, operations: readonly Operation[]): Operation[] {
+  const used = new Set<string>()
+  return operations.filter((operation) => {
+    const { type, name } = operation
+    if (type === 'push' || type === 'pop') for (const each of namesOf(operation)) used.add(each)
+    return type !== 'delete' || used.has(name) || !isSpared(state, name)
+  })
+}
+
+/** Finds an operation that would delete a protected list or stream, or one of its groups, empty it, or give it a TTL. */
+function protectedKey({ state, sealed }: ReadScope, operations: readonly Operation[]): Rejection | undefined {
+  const appended = new Set<string>()
   for (const operation of state.protectedPatterns.length === 0 ? [] : operations) {
     const { type, name } = operation
+    if (type === 'append') appended.add(name)
     const deletes = type === 'delete' || type === 'deleteGroup' || (type === 'expire' && operation.ttlMs !== undefined)
-    const rejection = deletes ? keyProtectionRejection(state, name) : undefined
+    let rejection = deletes ? keyProtectionRejection(state, name) : undefined
+    const isChecked = type === 'trim' && state.rules.protectsStoredMessages && !appended.has(name)
+    if (isChecked && visibleKindOf(state, name) === 'stream') {
+      const entries = new Entries(state.streams.get(name)!, sealed)
+      const { end } = trimmedPart(state, entries, operation, entries.partition.first)
+      rejection = trimRejection(state, entries.stream, entries.partition, end)
+    }
     if (rejection !== undefined) return rejection
   }
   return undefined

@@ -20,6 +20,7 @@ import { withEstimatedSize } from '../../state/size-estimate.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { kindOf, listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
+import { isSpared } from '../rules/key-names.ts'
 import { messagesOf, pushedOf, searchOf } from './validate.ts'
 
 export interface Element {
@@ -52,7 +53,7 @@ export function takenElements({ state, frame, message }: WriteScope, operations:
       if (type === 'push') listAt(name).add(operation.end, element)
       for (const queue of queues) listAt(queue.name).add(queue.pushedAt ?? 'right', element)
     }
-    if (type === 'delete') lists.set(name, new PredictedList(undefined))
+    if (type === 'delete' && !isSpared(state, name)) lists.set(name, new PredictedList(undefined))
     else if (type === 'remove') {
       const most = searchOf(state.rules, operation)?.max ?? Number.POSITIVE_INFINITY
       taken.set(operation, listAt(name).remove(operation, pushedOf(state.rules, operation), most))

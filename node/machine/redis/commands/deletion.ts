@@ -10,7 +10,7 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Queue, type Session, type State, Stream } from '../../state/state.ts'
 import { hasDependents } from '../checks/permissions.ts'
-import { isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../rules/key-names.ts'
+import { isSpared, isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../rules/key-names.ts'
 import {
   isSharedName,
   keyProtectionRejection,
@@ -31,6 +31,7 @@ function removeKey(context: ApplyContext, session: Session, name: string, event:
   const { state } = context
   const kind = visibleKindOf(state, name)
   if (kind === 'other') return wrongKind
+  if (isSpared(state, name)) return { count: 0 }
   const protection = keyProtectionRejection(state, name)
   if (protection !== undefined) return rejected(protection)
   const queue = isSharedName(state, name) ? undefined : state.queues.get(name)
@@ -83,6 +84,8 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
  */
 function expiryRejection(state: State, object: Queue | Stream): Rejection | undefined {
   if (!isUsedAsKey(object)) return precondition(`only other protocols have used '${object.name}', so it cannot expire`)
+  if (isSpared(state, object.name))
+    return precondition(`another protocol has created '${object.name}', so it cannot expire`)
   if (!(object instanceof Stream)) return undefined
   state.workUnits += object.groups.size
   return streamDeletionRejection(state, object)

@@ -5,6 +5,7 @@ import { ID_MAX, readId, SHARED_ID_MAX } from '../../../../wire/redis/entry-id.t
 import { type Operation, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
 import type { Failure, Result } from '../../../../wire/redis/results.ts'
 import { liftDefaultRetention } from '../../commands/defaults.ts'
+import { trimRejection } from '../../commands/deletion/protected-messages.ts'
 import { precondition } from '../../commands/result.ts'
 import { declareStream } from '../../commands/streams/streams.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
@@ -104,6 +105,8 @@ export function xtrim(scope: WriteScope, operation: Operation<'trim'>): Result<'
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries
   const { count, end } = trimmedPart(scope.state, entries, operation, partition.first)
+  const protection = trimRejection(scope.state, stream, partition, end)
+  if (protection !== undefined) return rejected(protection)
   if (count > 0 || end > partition.first) change(scope, stream, () => partition.trim(end))
   if (scope.state.rules.countsConfirmedMessages) recordForgottenGaps(stream)
   return { count }

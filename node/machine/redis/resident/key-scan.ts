@@ -5,7 +5,7 @@ import { DATABASES, databaseOf } from '../../../redis-keyspace/base/names.ts'
 import { keyDirectoryOf, type State } from '../../state/state.ts'
 import { listLength, visibleKindOf } from '../commands/keys.ts'
 import { hashOfName, scanValues, valueCount } from '../directory.ts'
-import { keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
+import { isSpared, keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 import { type Draft, type Drafts, dropIfEmpty, isPresent } from './drafts.ts'
 
 /** The most values of one page, whatever the client asks for. */
@@ -41,7 +41,7 @@ export function keyCounts(state: State): KeyCount[] {
     hashesWithFieldTtls: keyDirectoryOf(state)?.hashesWithFieldTtls[database] ?? 0,
   }))
   for (const name of [...state.queues.keys(), ...state.streams.keys()]) {
-    if (!isObjectKey(state, name)) continue
+    if (!isObjectKey(state, name) || isSpared(state, name)) continue
     const count = counts[databaseOf(name)]!
     count.keys++
     if (Number.isFinite(keyExpiresMs(objectAt(state, name)))) count.expiring++
@@ -49,7 +49,10 @@ export function keyCounts(state: State): KeyCount[] {
   return counts
 }
 
-/** The cursor is a hash value, so it is valid at every node, and stays valid when keys are added or deleted. */
+/**
+ * The cursor is a hash value, so it is valid at every node, and stays valid when keys are added or deleted.
+ * `withSpared` adds the queues and streams of other protocols.
+ */
 export function scanKeys(
   state: State,
   database: number,
@@ -57,13 +60,14 @@ export function scanKeys(
   count: number,
   meter: Meter,
   drafts?: Drafts,
+  withSpared = false,
 ): KeyPage {
   // Every SCAN call visits all queues and streams. Return at least as many keys, to amortize that cost.
   const wanted = Math.min(PAGE_KEYS_MAX, Math.max(count, state.queues.size + state.streams.size))
   const page = scanValues(state, database, cursor, wanted)
   meter.charge(STEP_UNITS * page.work)
   const isInPage = (name: string) => hashOfName(name) >= cursor && (page.cursor === 0 || hashOfName(name) < page.cursor)
-  const names = new Set([...page.names, ...objectNames(state, database, meter).filter(isInPage).sort()])
+  const names = new Set([...page.names, ...objectNames(state, database, meter, '', withSpared).filter(isInPage).sort()])
   for (const draft of changesOf(drafts, database, meter)) {
     if (!isPresent(draft)) names.delete(draft.name)
     else if (isInPage(draft.name)) names.add(draft.name)
@@ -91,12 +95,14 @@ export function namesWithPrefix(
   return [...names].filter((name) => name.startsWith(prefix))
 }
 
-function objectNames(state: State, database: number, meter: Meter, prefix = ''): string[] {
+function objectNames(state: State, database: number, meter: Meter, prefix = '', withSpared = false): string[] {
   const { queues, streams } = state
   meter.charge(STEP_UNITS * (queues.size + streams.size))
   const names = [...queues.keys(), ...streams.keys()].filter((name) => name.startsWith(prefix))
   meter.charge(NAME_UNITS * names.length)
-  return names.filter((name) => databaseOf(name) === database && isObjectKey(state, name))
+  return names.filter(
+    (name) => databaseOf(name) === database && isObjectKey(state, name) && (withSpared || !isSpared(state, name)),
+  )
 }
 
 function isObjectKey(state: State, name: string): boolean {

@@ -34,7 +34,7 @@ import { deny, may } from '../../routing/authorize.ts'
 import { roomInQuota } from '../../state/quotas.ts'
 import type { Session, State } from '../../state/state.ts'
 import { describe, isSharedName } from '../commands/keys.ts'
-import { objectAt } from '../rules/key-names.ts'
+import { isSpared, objectAt } from '../rules/key-names.ts'
 import type { Budget } from './budgets.ts'
 import { checkedName, type Draft, Drafts, Interruption, isPresent, sizeOf } from './drafts.ts'
 import { keyCount, namesWithPrefix, scanKeys } from './key-scan.ts'
@@ -437,7 +437,7 @@ export class TransactionKeyspace implements Keyspace {
   delete(key: string): boolean {
     // Scripts delete many keys that rarely exist. Their drafts would take most of a long attempt's memory.
     const draft = this.drafts.get(this.#nameOf(key), this.meter, this.#budget.steps !== 'commands')
-    if (!isPresent(draft)) return false
+    if (!isPresent(draft) || (draft.logged !== undefined && isSpared(this.#state, draft.name))) return false
     this.#setExpiry(draft, Number.NEGATIVE_INFINITY)
     return true
   }

@@ -71,3 +71,14 @@ export function isUsedAsKey(object: Queue | Stream): boolean {
   const hasUsedGroups = redisGroups.size > 0 || existingKeyState(object)?.hadGroup === true
   return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || hasUsedGroups
 }
+
+/**
+ * Whether the name is that of another protocol's queue or stream, which Redis neither lists, deletes nor expires. A
+ * cache invalidates keys that it has never set. A stream stays another's even if Redis clients read and write it.
+ */
+export function isSpared(state: State, name: string): boolean {
+  const object = state.rules.sparesOtherProtocols ? objectAt(state, name) : undefined
+  if (object === undefined || object.asKey?.sharesName) return false
+  const creator = object instanceof Queue ? undefined : object.defaults?.protocol
+  return creator === undefined ? !isUsedAsKey(object) : creator !== Protocol.redis
+}

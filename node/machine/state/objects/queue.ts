@@ -67,6 +67,8 @@ export class Queue {
    * replace these settings (commands/defaults.ts).
    */
   defaults: ProtocolDefaults | undefined
+  /** The protocols whose clients have used the queue, as bits (commands/deletion/protocol-use.ts). */
+  usedBy = 0
   /**
    * The user who set the declared `deadLetter`, and with whose permissions dead letters go there. Empty if there is
    * none.

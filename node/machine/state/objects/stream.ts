@@ -59,6 +59,8 @@ export class Stream {
    * machine version 6.
    */
   defaults: ProtocolDefaults | undefined
+  /** The protocols whose clients have used the stream, as bits (commands/deletion/protocol-use.ts). */
+  usedBy = 0
   /** A segment file grows up to this size. */
   segmentBytes = limits.segmentBytesMax
   /** Whether closed segments move to the bucket. It cannot be turned off. */

@@ -122,7 +122,7 @@ describe('policies', () => {
       {},
       'shop',
     )
-    const common = { virtualHost: 'shop', pattern: '^a', amqpOnly: false }
+    const common = { virtualHost: 'shop', pattern: '^a' }
     expect(policies).toEqual([
       { ...common, policy: 'p', operator: false, applyTo: 'queues', priority: 2, definition: { 'max-length': 5 } },
       {
@@ -142,18 +142,6 @@ describe('policies', () => {
     const { policies, listed } = await translated({ policies: all }, {}, '/')
     expect(policies.map((each) => each.policy)).toEqual(['high'])
     expect(listed).toMatch(/policy odd: .*backreferences.*\npolicy low: .*in place of 'odd'/)
-  })
-
-  it.each([
-    ['.*', true],
-    ['^(?!amq\\.)', true],
-    ['^sdk\\.', true],
-    ['^topic', true],
-    ['^orders\\.', false],
-  ])("spare other protocols' queues and streams if %s would match them", async (pattern, amqpOnly) => {
-    const current = { queues: [{ queue: 'sdk.jobs' }], streams: [{ stream: 'topic', retention: 'forever' as const }] }
-    const file = { queues: [queue('orders.a')], policies: [policy('p', pattern, { expires: 5 })] }
-    expect((await translated(file, current, '/')).policies).toMatchObject([{ amqpOnly }])
   })
 })
 

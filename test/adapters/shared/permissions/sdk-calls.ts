@@ -137,6 +137,7 @@ export const sdkCalls: Calls = {
   'admin.setQueues': [[queue], ({ sdk }, { object }) => sdk.admin.setQueues(object, { ttlMs: HOUR_MS })],
   'admin.protect': [[], ({ sdk }) => sdk.admin.protect('never-used')],
   'admin.protectedPatterns': [[], ({ sdk }) => sdk.admin.protectedPatterns()],
+  'admin.useOf': [[], ({ sdk }) => sdk.admin.useOf('never-used')],
   'admin.recordBackup': [[], ({ sdk }) => sdk.admin.recordBackup()],
   'admin.users': [[], ({ sdk }) => sdk.admin.users()],
   'admin.setUser': [[], ({ sdk }, { object }) => sdk.admin.setUser(object, { rights: { observe: true } })],

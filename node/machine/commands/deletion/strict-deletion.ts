@@ -2,11 +2,11 @@
  * The condition `strict` of `deleteQueue` and `deleteStream`: the deletion loses no message and interrupts no client.
  * Dry runs also check it on a node's live state, so nothing here may change the state or count work.
  */
-import { unreadBy } from '../queries/groups.ts'
-import type { Rejection } from '../state/outcomes.ts'
-import type { Queue, State, Stream } from '../state/state.ts'
-import type { Partition } from '../stream/partition.ts'
-import { precondition } from './result.ts'
+import { unreadBy } from '../../queries/groups.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Queue, State, Stream } from '../../state/state.ts'
+import type { Partition } from '../../stream/partition.ts'
+import { precondition } from '../result.ts'
 
 /** Messages in any state count, and so do waiting receives and the consumers of disconnected clients. */
 export function strictQueueRejection(state: State, { name, length, group, consumers }: Queue): Rejection | undefined {
