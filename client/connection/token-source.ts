@@ -9,8 +9,8 @@ import type { Settings } from '../base/connect-options.ts'
 
 /** How long the client waits for the application's function, milliseconds. */
 const TOKEN_WAIT_MS = 10_000
-/** The wait of a client that can go on with its last token. It must be back before its messages return to their queues. */
-const SHORT_WAIT_MS = 1_000
+/** The wait of a client that can go on with its last token. By default its messages return to their queues after a second. */
+const SHORT_WAIT_MS = 100
 /** The login is renewed after this share of its remaining time. If that brings no later expiry, the same holds again. */
 const RENEW_SHARE = 0.75
 const RENEW_MS_MIN = 1_000

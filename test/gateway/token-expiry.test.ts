@@ -158,10 +158,10 @@ async function withSlowFunction() {
   return { ...scene, answers, tokenOf, cut, isBackAs }
 }
 
-it('reconnects with its valid token after a second while the function hangs, and then at once', async () => {
+it('reconnects with its valid token after 100 ms while the function hangs, and then at once', async () => {
   const { clock, cut, isBackAs } = await withSlowFunction()
   await cut()
-  await clock.advance(1_000)
+  await clock.advance(100)
   await isBackAs('first')
   await cut()
   await isBackAs('first')
