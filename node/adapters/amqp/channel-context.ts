@@ -7,6 +7,11 @@ import type { Clock } from '../shared/adapter.ts'
 import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
 
+/** The number of queue deletions that the channels of one connection await. */
+export interface PendingDeletions {
+  count: number
+}
+
 export interface ChannelContext {
   readonly clock: Clock
   /** The SDK client of this connection, logged in as its user. */
@@ -19,6 +24,7 @@ export interface ChannelContext {
   readonly supportsCancelNotify: boolean
   /** The memory budget for uncommitted messages, shared by the transactions of all channels of the connection. */
   readonly uncommitted: MemoryBudget
+  readonly deletions: PendingDeletions
   /** Whether the connection can still send data to the client. */
   readonly isConnected: boolean
   /** True if the channel is about to close or the client has disconnected, so a delivery would only be discarded. */

@@ -13,7 +13,10 @@ import type { Content, Method, MethodName, Methods } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
 
 export interface ChannelFramesContext
-  extends Pick<ChannelContext, 'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted'> {
+  extends Pick<
+    ChannelContext,
+    'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted' | 'deletions'
+  > {
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
   /** Whether the client is connected and the node has not sent `connection.close`. */
   isConnected(): boolean
@@ -199,7 +202,8 @@ export class ChannelFrames {
   }
 
   #makeContext(): ChannelContext {
-    const { clock, client, user, host, supportsCancelNotify, uncommitted, stream, fail, isConnected } = this.#context
+    const { clock, client, user, host, supportsCancelNotify, uncommitted, deletions, stream, fail, isConnected } =
+      this.#context
     const isDraining = () => this.#draining !== undefined
     return {
       clock,
@@ -208,6 +212,7 @@ export class ChannelFrames {
       host,
       supportsCancelNotify,
       uncommitted,
+      deletions,
       get isConnected() {
         return isConnected()
       },

@@ -69,7 +69,7 @@ export class Channel implements ReceivingChannel {
     this.#context = context
     this.#raw = RawClient.of(context.client)
     this.#replies = new ReplyAddress(host, this.#raw, localReplies)
-    this.#queues = new Queues(host, this.#raw, services, unknown)
+    this.#queues = new Queues(host, this.#raw, services, unknown, context.deletions)
     this.#exchanges = new Exchanges(host, this.#raw, publicFacts, auditOf)
     this.#consumers = new Consumers(context, this.#raw, services, number, this.#replies)
     this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies)

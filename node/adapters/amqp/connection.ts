@@ -20,7 +20,7 @@ import type { Logger } from '../../logging/logger.ts'
 import type { Clock } from '../shared/adapter.ts'
 import { type Login, textOf } from '../shared/login.ts'
 import { BudgetShare, type RequestBudget } from '../shared/request-budget.ts'
-import type { OpenChannel } from './channel-context.ts'
+import type { OpenChannel, PendingDeletions } from './channel-context.ts'
 import { ChannelFrames } from './channel-frames.ts'
 import { CommandReader } from './codec/command-reader.ts'
 import { AmqpError } from './codec/errors.ts'
@@ -88,6 +88,7 @@ export class AmqpConnection {
   readonly #largeBodies: LargeBodies
   readonly #share: BudgetShare
   readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
+  readonly #deletions: PendingDeletions = { count: 0 }
   #agreement: Agreement | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
@@ -369,6 +370,7 @@ export class AmqpConnection {
       host,
       supportsCancelNotify,
       uncommitted: this.#uncommitted,
+      deletions: this.#deletions,
       stream,
       isConnected: () => stream.isConnected && !this.#isClosing,
       openChannel: this.#options.openChannel,

@@ -8,7 +8,7 @@ import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './
 /** Returns the AMQP methods for the queues of a virtual host, so that a route behaves as an AMQP client's call does. */
 export function queuesOf(call: Call, vhost: string): Queues {
   const { raw, services } = call
-  return new Queues(hostNamed(call, vhost), raw, services, new UnknownArguments(services.config.logger))
+  return new Queues(hostNamed(call, vhost), raw, services, new UnknownArguments(services.config.logger), { count: 0 })
 }
 
 export async function putQueue(call: Call, vhost: string, name: string): Promise<Reply> {

@@ -11,6 +11,7 @@ import type { AdapterHost } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { reportNameConflict, VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
 import type { PublicFacts, SessionView } from '../../shared/session-view.ts'
+import type { PendingDeletions } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, locked, named, notForStreams, notFound, ofQueue, reserved } from '../errors.ts'
@@ -37,8 +38,6 @@ interface Counts {
 type Services = Pick<AdapterHost, 'auditOf' | 'cluster' | 'config' | 'publicFacts' | 'viewOf'>
 
 const none: Counts = { ready: 0, consumers: 0 }
-/** The number of queue deletions that each connection awaits. The channels of a connection share one `Namespace`. */
-const deletions = new WeakMap<Namespace, number>()
 
 export class Queues {
   readonly #host: Namespace
@@ -47,16 +46,24 @@ export class Queues {
   readonly #publicFacts: PublicFacts
   readonly #view: SessionView
   readonly #unknown: UnknownArguments
+  readonly #deletions: PendingDeletions
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(host: Namespace, raw: RawClient, services: Services, unknown: UnknownArguments) {
+  constructor(
+    host: Namespace,
+    raw: RawClient,
+    services: Services,
+    unknown: UnknownArguments,
+    deletions: PendingDeletions,
+  ) {
     this.#host = host
     this.#services = services
     this.#publicFacts = services.publicFacts
     this.#view = services.viewOf(raw.session)
     this.#raw = raw
     this.#unknown = unknown
+    this.#deletions = deletions
   }
 
   resolve(queue: string): string {
@@ -138,9 +145,9 @@ export class Queues {
       },
     )
     const deleting = this.#recoverable('deleteQueue', queue, attempt)
-    deletions.set(this.#host, (deletions.get(this.#host) ?? 0) + 1)
+    this.#deletions.count++
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
-    deletions.set(this.#host, deletions.get(this.#host)! - 1)
+    this.#deletions.count--
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
     if (deleted.status === 'fulfilled' && deleted.value) await this.#deleteStream(queue, conditions)
@@ -175,7 +182,7 @@ export class Queues {
     this.#unknown.log(name, method.arguments)
     // Report a name conflict without sending the declaration, for which the cluster would write an audit line at each
     // retry. Otherwise do not wait here, since a later publish on another channel would overtake the declaration.
-    if (this.#hasOtherKind(name, settings) && this.#view.may('configure', name) && !deletions.get(this.#host)) {
+    if (this.#hasOtherKind(name, settings) && this.#view.may('configure', name) && this.#deletions.count === 0) {
       await this.#compare(queue, settings).catch((error: unknown) => {
         // The replica has caught up by now, and the other object may be gone.
         if (this.#hasOtherKind(name, settings)) throw error
