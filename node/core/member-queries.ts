@@ -82,6 +82,13 @@ export class MemberQueries implements Members {
     return answers.flatMap((followed) => followed ?? [])
   }
 
+  /** Resolves with undefined if the member does not answer. */
+  async amqpSessions(node: string): Promise<ReadonlySet<number> | undefined> {
+    // The search compares protocols and addresses, and no address has these letters.
+    const sessions = await this.#ask(node, { kind: 'search', text: 'amqp' })
+    return sessions && new Set(sessions)
+  }
+
   async close(session: number): Promise<void> {
     const attachment = this.#options.replica.machine.sessions.get(session)?.attachment
     if (attachment === undefined) throw new MeshError('NotFound', `no connection has the session ${session}`)

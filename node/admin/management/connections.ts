@@ -15,8 +15,6 @@ import { View } from './view.ts'
 
 /** The number of sessions about which the members are asked at a time. */
 const BATCH = 500
-/** The AMQP adapter ends the names of its sessions in this way. It spares asking about the sessions of other clients. */
-const AMQP_NAME = /AMQP\)?$/
 
 interface Selection {
   readonly name?: string
@@ -72,22 +70,32 @@ export async function closeConnections(call: Call, { name, user }: Selection): P
   for (const { message } of failures.values()) throw unavailable(message)
 }
 
-/** Finds the AMQP connections with this name or user. Those of a node that does not answer have no `address`. */
+/**
+ * Finds the AMQP connections with this name or user. Only its node knows a session's protocol. So the result also has the
+ * matching sessions of a node that does not answer, which have no `address`.
+ */
 async function find({ source }: Call, name: string | undefined, user: string | undefined): Promise<ConnectionRow[]> {
   const { sessions } = source.replica.machine
-  const candidates: ConnectionRow[] = []
-  const add = (info: ReturnType<typeof sessions.get>) => {
-    if (info?.attachment === undefined || !AMQP_NAME.test(info.name) || (user !== undefined && user !== userOf(info)))
-      return
+  const [candidates, found]: [ConnectionRow[], ConnectionRow[]] = [[], []]
+  const add = (rows: ConnectionRow[], info: ReturnType<typeof sessions.get>) => {
+    if (info?.attachment === undefined || (user !== undefined && user !== userOf(info))) return
     const { session, name: client, attachment, consumers, listeners, unsettled } = info
-    candidates.push({ session, client, user: info.user, node: attachment.node, consumers, listeners, unsettled })
+    rows.push({ session, client, user: info.user, node: attachment.node, consumers, listeners, unsettled })
   }
-  if (name !== undefined) add(sessions.get(Number(/\((\d{1,16})\)$/.exec(name)?.[1])))
-  else for (const { node, bootId } of [...sessions.boots()]) await visitAll(sessions.attachedTo(node, bootId), add)
-  const found: ConnectionRow[] = []
+  if (name !== undefined) add(candidates, sessions.get(Number(/\((\d{1,16})\)$/.exec(name)?.[1])))
+  else {
+    for (const { node, bootId } of [...sessions.boots()]) {
+      const amqp = await source.members.amqpSessions(node)
+      await visitAll(sessions.attachedTo(node, bootId), (info) => {
+        if (amqp === undefined) add(found, info)
+        else if (amqp.has(info.session)) add(candidates, info)
+      })
+    }
+  }
   for (let at = 0; at < candidates.length; at += BATCH) {
     for (const each of await source.members.describe(candidates.slice(at, at + BATCH))) {
-      const isMatch = each.protocol === 'amqp' && (name === undefined || nameOf(each) === name)
+      // The session of a request to this API belongs to the adapter too, but has no AMQP connection.
+      const isMatch = each.amqp !== undefined && (name === undefined || nameOf(each) === name)
       if (isMatch || each.protocol === undefined) found.push(each)
     }
   }

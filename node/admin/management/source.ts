@@ -13,6 +13,8 @@ export interface ManagementSource {
   /** Asks the members for what only they know. */
   readonly members: {
     resources(): Promise<NodeResources[]>
+    /** The sessions of a member's AMQP adapter, or undefined if the member does not answer. */
+    amqpSessions(node: string): Promise<ReadonlySet<number> | undefined>
     /** Adds the details of each row's socket, if its node answers. */
     describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
     /** Closes a session's connection. Rejects with MeshError. */
