@@ -1,7 +1,7 @@
 /**
  * The one reader of the text files that people write. It accepts the encodings of their editors: UTF-8 with or without
- * a byte-order mark, and UTF-16 from Notepad and PowerShell. Any other code page would have to be guessed, so it is
- * refused. Line ends are kept, so a parser must accept CRLF and blank lines at the end.
+ * a byte-order mark, and UTF-16 with one, as Notepad and PowerShell write it. Any other encoding would have to be
+ * guessed, so it is refused. Line ends are kept, so a parser must accept CRLF and blank lines at the end.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -23,40 +23,25 @@ export function readTextFile(file: string): string {
 
 /**
  * Decodes bytes as text, without the byte-order mark. For invalid bytes it throws MeshError Validation, which names
- * `source` and the line but quotes none of the text.
+ * `source` but quotes none of the text.
  */
 export function decodeText(bytes: Uint8Array, source: string): string {
-  // Reject UTF-32. Its byte-order mark is that of UTF-16 followed by two zero bytes.
-  if (markedEncoding(bytes) === 'utf-16le' && bytes[2] === 0 && bytes[3] === 0) throw invalidText(`${source}, line 1`)
-  const encoding = encodingOf(bytes)
+  const encoding = markedEncoding(bytes) ?? 'utf-8'
+  let text: string
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    throw invalidText(`${source}, line ${firstInvalidLine(bytes, encoding)}`, encoding)
+    throw invalidText(source, encoding)
   }
+  // UTF-32 and UTF-16 without a mark may decode without an error, but with NULs between their characters.
+  if (text.includes('\0')) throw invalidText(source, encoding)
+  return text
 }
 
-export function invalidText(where: string, encoding = 'utf-8'): MeshError {
-  const why = `the text is not valid ${encoding.slice(0, 6).toUpperCase()}, so its code page is unknown`
-  return new MeshError(
-    'Validation',
-    `${where}: ${why}; save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8`,
-  )
-}
-
-/** Lines count from 1. This uses a binary search, since the decoder's error has no position. */
-function firstInvalidLine(bytes: Uint8Array, encoding: Encoding): number {
-  let text = ''
-  for (let [valid, invalid] = [0, bytes.length + 1]; invalid - valid > 1; ) {
-    const middle = (valid + invalid) >>> 1
-    try {
-      text = new TextDecoder(encoding, { fatal: true }).decode(bytes.subarray(0, middle), { stream: true })
-      valid = middle
-    } catch {
-      invalid = middle
-    }
-  }
-  return text.split('\n').length
+export function invalidText(where: string, encoding: string): MeshError {
+  const what =
+    encoding === 'utf-8' ? 'UTF-8; it may be in a code page, or in UTF-16 without a byte-order mark' : 'UTF-16'
+  return new MeshError('Validation', `${where}: the text is not valid ${what}. Save it as UTF-8`)
 }
 
 /** Editors add line ends and blank lines to a password file. Spaces on the password's line are kept. */
@@ -68,13 +53,6 @@ export function withoutFinalLineEnds(text: string): string {
 export function withFileName(error: unknown, file: string): unknown {
   if (isError(error) && 'syscall' in error && !('path' in error)) error.message += ` '${file}'`
   return error
-}
-
-/** Detects the encoding by the byte-order mark or, without one, by the zero bytes of ASCII characters. */
-function encodingOf(bytes: Uint8Array): Encoding {
-  const [first, second] = bytes
-  const unmarked = first !== 0 && second === 0 ? 'utf-16le' : first === 0 && second !== 0 ? 'utf-16be' : 'utf-8'
-  return markedEncoding(bytes) ?? unmarked
 }
 
 export function markedEncoding([first, second, third]: Uint8Array): Encoding | undefined {

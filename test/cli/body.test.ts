@@ -38,16 +38,16 @@ describe('JSON in a file', () => {
     ['UTF-8', bytes(text)],
     ['UTF-8 with a byte-order mark', bytes('\uFEFF', text)],
     ['UTF-16 with a mark', Buffer.from(`\uFEFF${text}`, 'utf16le')],
-    ['UTF-16 without a mark', Buffer.from(text, 'utf16le')],
     ['big-endian UTF-16 with a mark', swapped(`\uFEFF${text}`)],
-    ['big-endian UTF-16 without a mark', swapped(text)],
   ])('is read in %s', (_, input) => {
     expect(bodyOf(input, { jsonBody: true })).toEqual({ name: 'Zoë' })
   })
 
-  it('is refused in another code page, with the line', () => {
+  it('is refused in another code page', () => {
     const latin = Buffer.from('{\n"a": 1,\n"name": "Zoë"}', 'latin1')
-    expect(() => bodyOf(latin, { jsonBody: true })).toThrow(/^the file, line 3: the text is not valid UTF-8, .*iconv/)
+    expect(() => bodyOf(latin, { jsonBody: true })).toThrow(
+      /^the file: the text is not valid UTF-8; it may be in a code page/,
+    )
   })
 })
 

@@ -104,8 +104,6 @@ const forms: Record<string, (text: string) => string | Buffer> = {
   'blank lines with CRLF': (text) => windows(`${text}\n\n`),
   'UTF-16LE with a mark': (text) => utf16(`\uFEFF${windows(text)}`),
   'UTF-16BE with a mark': (text) => utf16(`\uFEFF${windows(text)}`).swap16(),
-  'UTF-16LE': utf16,
-  'UTF-16BE': (text) => utf16(text).swap16(),
 }
 
 describe.each(kinds)('a file with the %s', (_, text, read, expected, name = 'file') => {
@@ -115,14 +113,19 @@ describe.each(kinds)('a file with the %s', (_, text, read, expected, name = 'fil
     for (const [form, write] of Object.entries(forms)) expect(await reading(write(text)), form).toEqual(expected)
   })
 
-  it('is refused with its name and line in another encoding, or if it is damaged', async () => {
-    const line = text.split('\n').findIndex((each) => each.includes(WORD)) + 1
-    const refusal = (at: number, encoding: string) => `${name}, line ${at}: the text is not valid ${encoding}`
-    await expect(reading(Buffer.from(text, 'latin1'))).rejects.toThrow(refusal(line, 'UTF-8'))
-    await expect(reading(utf16(`\uFEFF${text.replace('ü', '\ud800')}`))).rejects.toThrow(refusal(line, 'UTF-16'))
-    await expect(reading(utf16([...`\uFEFF${text}`, ''].join('\0')))).rejects.toThrow(refusal(1, 'UTF-8'))
-    const cut = Buffer.from(`${text}ü`).subarray(0, -1)
-    await expect(reading(cut)).rejects.toThrow(refusal(text.split('\n').length, 'UTF-8'))
+  const refusal = (encoding: string) => `${name}: the text is not valid ${encoding}`
+
+  it('is refused with its name in another encoding, or if it is damaged', async () => {
+    await expect(reading(Buffer.from(text, 'latin1'))).rejects.toThrow(refusal('UTF-8'))
+    await expect(reading(utf16(`\uFEFF${text.replace('ü', '\ud800')}`))).rejects.toThrow(refusal('UTF-16'))
+    await expect(reading(utf16([...`\uFEFF${text}`, ''].join('\0')))).rejects.toThrow(refusal('UTF-16'))
+    await expect(reading(Buffer.from(`${text}ü`).subarray(0, -1))).rejects.toThrow(refusal('UTF-8'))
+  })
+
+  it('is refused in UTF-16 without a mark, although its bytes may be valid UTF-8', async () => {
+    const ascii = text.replace(WORD, 'Greetings')
+    for (const content of [utf16(text), utf16(ascii), utf16(ascii).swap16()])
+      await expect(reading(content)).rejects.toThrow(/not valid UTF-8; .*UTF-16 without a byte-order mark/)
   })
 })
 
