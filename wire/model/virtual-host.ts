@@ -5,9 +5,11 @@
  */
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
+import { DEAD_LETTERS } from './names.ts'
+import { WRAPPED_PASSWORD_HASH } from './permissions/credentials.ts'
 import { isAllowed, isAllowedForSome, type Need } from './permissions/decisions.ts'
-import { splitKind } from './permissions/patterns.ts'
-import { finePermissions, type Permissions } from './permissions/types.ts'
+import { hasKind, overlaps, splitKind } from './permissions/patterns.ts'
+import { type DeniedPatterns, finePermissions, type Permissions } from './permissions/types.ts'
 
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'
@@ -115,6 +117,37 @@ export class Namespace {
   contains(fullName: string): boolean {
     return prefixIn(fullName, this.#prefixes) === this.prefix
   }
+}
+
+/**
+ * Whether the user's wildcards stand for the virtual host `/`, as in RabbitMQ. That holds for the users of RabbitMQ's
+ * permissions `read`, `write` and `configure`, and for imported ones. An admin could grant itself any virtual host.
+ */
+export function isLimitedToKnownHosts({
+  rights,
+  password = '',
+}: Permissions & { readonly password?: string }): boolean {
+  const hasFine = finePermissions.some((list) =>
+    rights[list]?.some((pattern) => /^[*#]/.test(pattern) && !hasKind(pattern)),
+  )
+  return !rights.admin && (hasFine || WRAPPED_PASSWORD_HASH.test(password))
+}
+
+/**
+ * Returns the user's denied patterns, extended so that no wildcard reaches the new virtual host. Returns undefined if
+ * nothing changes. A permission that already names the whole virtual host was granted on purpose, and stays.
+ */
+export function deniedForNewHost({ rights, denied = {} }: Permissions, prefix: string): DeniedPatterns | undefined {
+  const all = allOf(prefix)
+  const isInHost = (pattern: string) => pattern.startsWith(`${prefix}.`)
+  const changes = ([...finePermissions, 'publish'] as const).flatMap((list) => {
+    const own = [...(list === 'publish' ? [] : (rights.queues ?? [])), ...(rights[list] ?? [])]
+    const isReached = own.some((each) => !hasKind(each) && !isInHost(each) && overlaps(each, all))
+    if (!isReached || own.includes(all) || own.includes(`${prefix}.#`) || denied[list]?.includes(all)) return []
+    // The shared dead-letter queue may get messages of the virtual host.
+    return [[list, [...new Set([...(denied[list] ?? []), all, ...(list === 'publish' ? [] : [DEAD_LETTERS])])]]]
+  })
+  return changes.length === 0 ? undefined : { ...denied, ...Object.fromEntries(changes) }
 }
 
 export function mayUseHost(user: Permissions, prefix: string): boolean {

@@ -464,6 +464,10 @@ const firstVersions = {
   hasResidentGroups: 9,
   /** A command may have `deadlineMs`, and is refused if the cluster's clock has passed that time. */
   refusesLateCommands: 10,
+  /** A new virtual host is denied to the users whose wildcards stand for `/` (`isLimitedToKnownHosts`). */
+  closesNewHosts: 10,
+  /** The TTLs of keys, store values and messages count the time in which the cluster had no leader. */
+  countsDowntime: 10,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -5,10 +5,18 @@ import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
 import { virtualHostMetadataProblem } from '../../../wire/model/management/metadata.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
-import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
+import {
+  deniedForNewHost,
+  isLimitedToKnownHosts,
+  prefixOf,
+  ROOT_HOST,
+  virtualHostProblem,
+} from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
+import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import { countPatterns } from '../state/users.ts'
 import { updateVirtualHost } from './policies.ts'
 import { type CommandResult, invalid, limitExceeded, precondition } from './result.ts'
 
@@ -61,11 +69,39 @@ function addIfMissing(context: ApplyContext, name: string, adopt: boolean): Comm
       `${leaving} cannot be adopted: its dead letters would go to '/', which its clients could no longer see`,
     )
   }
+  const rejection = state.rules.closesNewHosts ? closeToUsers(context, prefix) : undefined
+  if (rejection !== undefined) return rejection
   exchanges.addVirtualHost(prefix)
   // Other exchanges may name a built-in exchange of the new virtual host as their alternate, so routes may change.
   state.routes.clear()
   // Queues, streams and exchanges that the new virtual host takes over from `/` lose the policies of `/`.
   if (state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, name)
+  return undefined
+}
+
+/** Denies a new virtual host to the users whose wildcards were meant for `/`. */
+function closeToUsers(context: ApplyContext, prefix: string): CommandResult {
+  const { state } = context
+  const { users } = state
+  state.workUnits += users.size + users.patterns
+  const changes = [...users]
+    .filter(isLimitedToKnownHosts)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .flatMap((user) => {
+      const denied = deniedForNewHost(user, prefix)
+      return denied === undefined ? [] : [{ user, denied }]
+    })
+  const added = changes.reduce((sum, { user, denied }) => sum + countPatterns(denied) - countPatterns(user.denied), 0)
+  const isFull = changes.some(({ denied }) =>
+    Object.values(denied).some(({ length }) => length > limits.permissionPatternsMax),
+  )
+  if (isFull || (added > 0 && users.patterns + added > limits.userPatternsMax))
+    return limitExceeded('the virtual host cannot be denied to the users with wildcards, who have too many patterns')
+  for (const { user, denied } of changes) {
+    users.setPermissions(user, user.rights, denied)
+    endForbidden(context, user.name)
+    context.effects.push({ type: 'userChanged', user: user.name })
+  }
   return undefined
 }
 

@@ -16,12 +16,21 @@ function isMatch(pattern: string, words: readonly string[]): boolean {
   return /\w\*$/.test(pattern) ? words.join('.').startsWith(pattern.slice(0, -1)) : matches(pattern.split('.'), words)
 }
 
-/** The denied patterns of the random logs are names, or prefixes of one word. */
+/** Whether a pattern without a kind matches a name of the virtual host. */
+export function reachesHost(pattern: string, host: string): boolean {
+  const [first, ...rest] = pattern.split('.')
+  if (/\w\*$/.test(pattern) && rest.length === 0) return host.startsWith(pattern.slice(0, -1))
+  return first === '#' || ((first === '*' || first === host) && rest.length > 0)
+}
+
+/** The denied patterns of the random logs are names, prefixes of one word, or whole virtual hosts. */
 function isDenied(patterns: readonly string[], subject: string): boolean {
   return patterns.some((each) =>
-    each.endsWith('*')
-      ? /^[*#](\.|$)/.test(subject) || isMatch(each, [subject])
-      : matches(subject.split('.'), each.split('.')),
+    each.endsWith('.*.#')
+      ? reachesHost(subject, each.slice(0, -4))
+      : each.endsWith('*')
+        ? /^[*#](\.|$)/.test(subject) || isMatch(each, [subject])
+        : matches(subject.split('.'), each.split('.')),
   )
 }
 

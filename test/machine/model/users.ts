@@ -425,7 +425,7 @@ function isLastAdmin(model: ModelState, session: ModelSession, user: ModelUser |
  * Consumers end with the permission to their queue. Queues that belong to a session lose the bindings that it may no longer
  * have, and with them their consumers.
  */
-function changed(model: ModelState, user: string): void {
+export function changed(model: ModelState, user: string): void {
   const cut = model.queues.filter((queue) => queue.owner?.user === user && losesBindings(model, queue.owner, queue))
   cancelForbidden(
     model,

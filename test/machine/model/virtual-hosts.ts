@@ -4,7 +4,9 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeKind } from '../../../wire/model/exchange.ts'
 import { deleteExchange } from './exchanges.ts'
 import { isBuiltIn } from './namespaces.ts'
-import { ANY_TEXT, type ModelState } from './state.ts'
+import { reachesHost } from './permissions.ts'
+import { ANY_TEXT, DEAD_LETTERS, type ModelState } from './state.ts'
+import { changed } from './users.ts'
 
 type HostCommand = Extract<ControlCommand, { readonly type: `${string}VirtualHost` }>
 type CommandResult = Omit<OutcomeNotice, 'sequence'> | undefined
@@ -21,6 +23,26 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
   const result = metadata && host === '/' ? undefined : addOrRemove(model, command)
   if (metadata && !result) model.virtualHostMetadata.set(host, { ...model.virtualHostMetadata.get(host), ...metadata })
   return result
+}
+
+function closeToUsers(model: ModelState, host: string): void {
+  const [fine, all] = [['read', 'write', 'configure'] as const, `${host}.*.#`]
+  for (const user of model.users.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+    const { rights, password } = user
+    const hasWildcard = fine.flatMap((list) => rights[list] ?? []).some((each) => /^(\*|#(\.|$))/.test(each))
+    if (rights.admin || !(hasWildcard || password.startsWith('$scrypt-sha'))) continue
+    let { denied } = user
+    for (const list of [...fine, 'publish'] as const) {
+      const own = [...(rights[list] ?? []), ...((list !== 'publish' && rights.queues) || [])]
+      const isReached = own.some((each) => !each.startsWith(`${host}.`) && reachesHost(each, host))
+      if (!isReached || own.includes(all) || own.includes(`${host}.#`) || denied[list]?.includes(all)) continue
+      const added = list === 'publish' ? [all] : [all, DEAD_LETTERS]
+      denied = { ...denied, [list]: [...new Set([...(denied[list] ?? []), ...added])] }
+    }
+    if (denied === user.denied) continue
+    model.users = model.users.map((each) => (each === user ? { ...user, denied } : each))
+    changed(model, user.name)
+  }
 }
 
 function addOrRemove(model: ModelState, command: HostCommand): CommandResult {
@@ -66,6 +88,7 @@ function addOrRemove(model: ModelState, command: HostCommand): CommandResult {
   })
   const splits = queues.some(({ group }) => group !== undefined && !isInside(group.stream.name))
   if (leaves || splits) return { code: 'Precondition', message: ANY_TEXT }
+  if (model.machineVersion >= 10) closeToUsers(model, host)
   model.virtualHosts.push(host)
   for (const [name, kind] of builtIn) model.exchanges.push({ name: `${host}.amq.${name}`, kind })
   return undefined

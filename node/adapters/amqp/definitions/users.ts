@@ -14,7 +14,7 @@ import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
 import { covers, overlaps } from '../../../../wire/model/permissions/patterns.ts'
 import { finePermissions } from '../../../../wire/model/permissions/types.ts'
 import { quotaProblem } from '../../../../wire/model/quotas.ts'
-import { allOf } from '../../../../wire/model/virtual-host.ts'
+import { allOf, isLimitedToKnownHosts } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'
 import type { Host, Omission } from './host.ts'
@@ -150,7 +150,8 @@ function changesForNewHosts(
 ): User | undefined {
   const { rights = {}, denied = {} } = known
   if (newPrefixes.length === 0) return undefined
-  if (!WRAPPED_PASSWORD_HASH.test(known.password ?? '') && (!closesNewHosts || rights.admin)) {
+  const isImported = WRAPPED_PASSWORD_HASH.test(known.password ?? '') || isLimitedToKnownHosts({ rights })
+  if (!isImported && (!closesNewHosts || rights.admin)) {
     const reached = newPrefixes
       .map(allOf)
       .filter((all) => PERMISSIONS.some((permission) => isAllowed({ rights, denied }, permission, all)))
@@ -185,7 +186,12 @@ function changesForNewHosts(
   }
   addNew('rights', 'queues')
   addNew('denied', 'queues')
-  return { user: known.user, rights: withoutEmpty(changed.rights), denied: withoutEmpty(changed.denied) }
+  // Adding the virtual hosts denies them to this user. An empty list lifts that where the file grants them.
+  const lifted = ([...finePermissions, 'publish'] as const).filter((list) =>
+    [list, ...(list === 'publish' ? [] : ['queues' as const])].some((each) => wanted.rights[each].some(isNew)),
+  )
+  const denials = { ...Object.fromEntries(lifted.map((list) => [list, []])), ...withoutEmpty(changed.denied) }
+  return { user: known.user, rights: withoutEmpty(changed.rights), denied: denials }
 }
 
 function withoutEmpty<T extends Readonly<Record<string, boolean | readonly string[] | undefined>>>(
