@@ -6,4 +6,6 @@
 export const featureVersions = {
   /** The state machine decides `ifUnused` for all protocols, and members tell which streams their clients follow. */
   sharedUse: 10,
+  /** Leaders report the voters' clocks, so that TTLs count outages. */
+  downtime: 10,
 } as const satisfies Record<string, number>

@@ -366,6 +366,7 @@ export class Machine {
     state.bucket.leaveFolder()
     // The new cluster's last backup is the one that it is restored from. So the alert fires if backups do not resume.
     if (state.rules.recordsBackups) state.lastBackupMs = clockMs
+    state.downtime.isRestored = Number.isFinite(state.downtime.clockOffsetMs)
     for (const stream of state.streams.values()) stream.epoch = index
     if (state.rules.keepsTopicIds) for (const stream of state.streams.values()) stream.origin ||= clusterId
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)

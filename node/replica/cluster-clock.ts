@@ -17,6 +17,12 @@ export interface ClusterClockOptions {
   readonly offsetOf: (member: string) => number | undefined
 }
 
+/** The clocks of a majority of the voters have reached `earliestMs`, and those of a majority have not passed `latestMs`. */
+export interface ClockBounds {
+  readonly earliestMs: number
+  readonly latestMs: number
+}
+
 export class ClusterClock {
   readonly #options: ClusterClockOptions
   /** The last known clock offset of each other voter. An offset is kept while its member is unreachable. */
@@ -38,10 +44,23 @@ export class ClusterClock {
 
   /** Returns the cluster's time in whole milliseconds. The time may go backwards. */
   now(): number {
+    const shown = this.#readings()
+    return Math.floor(shown[(shown.length - 1) >> 1]!)
+  }
+
+  /** Returns undefined while this node knows the clocks of no majority. */
+  bounds(): ClockBounds | undefined {
+    const shown = this.#readings()
+    const majority = 1 + Math.floor((this.#options.others().length + 1) / 2)
+    if (shown.length < majority) return undefined
+    const [earliestMs, latestMs] = [shown.at(-majority)!, shown[majority - 1]!]
+    return { earliestMs: Math.floor(earliestMs), latestMs: Math.floor(latestMs) }
+  }
+
+  #readings(): number[] {
     const { clock, wallNow } = this.#options
     const shown = [wallNow()]
     for (const offset of this.#offsets.values()) shown.push(clock.now() + offset)
-    shown.sort((a, b) => a - b)
-    return Math.floor(shown[(shown.length - 1) >> 1]!)
+    return shown.sort((a, b) => a - b)
   }
 }

@@ -5,7 +5,7 @@
  *
  * The leader also drives machine time. Once a new leader has applied its no-op entry, machine time continues from its
  * last value and follows the leader's monotonic clock. So neither an outage nor a jump of the wall clock expires a
- * session.
+ * session. TTLs do count an outage, so the leader also reports the voters' clocks (node/machine/delivery/downtime.ts).
  *
  * When leadership ends, the proposer drops its frames. The routers send these frames again (router.ts).
  */
@@ -19,6 +19,7 @@ import { withoutValues } from '../../wire/frames/settle.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame } from '../machine/index.ts'
 import type { FrameInbox } from '../peers/ports.ts'
+import type { ClockBounds } from './cluster-clock.ts'
 import { PendingCopies } from './pending-copies.ts'
 import { ProposalHold } from './proposal-hold.ts'
 import { TimerWatch } from './timer-watch.ts'
@@ -28,6 +29,8 @@ export interface ProposerOptions {
   readonly clock: Clock
   /** The wall clock of the cluster, which may go back. */
   readonly wallNow: () => number
+  /** Returns undefined while the clocks of no majority are known, or the machine version ignores them. */
+  readonly clockBounds?: () => ClockBounds | undefined
   readonly group: number
   readonly driver: Pick<RaftDriver, 'propose' | 'canPropose'>
   /** The free disk space. While it is short, publishes are logged as rejected, without their bodies. */
@@ -45,6 +48,9 @@ export interface ProposerOptions {
  * little.
  */
 const CLOCK_TOLERANCE_MS = 2_000
+
+/** The leader reports the voters' clocks again when they have moved this far from machine time, in milliseconds. */
+const CLOCK_DRIFT_MS_MAX = 500
 
 /**
  * The maximum total size of the frames that wait to be proposed. Further frames are dropped, and their routers resend
@@ -77,6 +83,9 @@ export class Proposer implements FrameInbox {
   #timeBase: TimeBase | undefined
   #isTimeHeld = false
   #wallMs = 0
+  /** The cluster's clock minus machine time, in this leader's last report. */
+  #reportedOffsetMs: number | undefined
+  #mayOweReport = false
   #cancelRetry: (() => void) | undefined
   readonly #hold: ProposalHold
   readonly #timers: TimerWatch
@@ -103,6 +112,8 @@ export class Proposer implements FrameInbox {
   begin(machine: Pick<Machine, 'timeMs' | 'wallMs'>): void {
     this.#timeBase = { timeMs: machine.timeMs, sinceMs: this.#options.clock.now() }
     this.#wallMs = machine.wallMs
+    this.#reportedOffsetMs = undefined
+    this.#mayOweReport = true
     this.#schedule()
   }
 
@@ -162,9 +173,11 @@ export class Proposer implements FrameInbox {
     this.#isTimeHeld = isHeld
   }
 
-  /** Re-arms the wall-clock timer in case the clock has jumped. Call about once a second. */
+  /** Re-arms the wall-clock timer, and reports the clocks, in case they have jumped. Call about once a second. */
   checkClock(): void {
     this.#clockTimers.rearm()
+    this.#mayOweReport = true
+    if (this.#timeBase !== undefined) this.#reportClocks()
   }
 
   #schedule(): void {
@@ -177,7 +190,10 @@ export class Proposer implements FrameInbox {
   }
 
   #flush(): void {
-    if (this.#timeBase === undefined || this.#hold.holds(this.#frames.bytes, this.#options.machine.appliedIndex)) return
+    if (this.#timeBase === undefined) return
+    // A new leader's report comes first, so that no frame finds a key that has expired during the outage.
+    if (this.#mayOweReport && !this.#reportClocks()) return this.#retryLater()
+    if (this.#hold.holds(this.#frames.bytes, this.#options.machine.appliedIndex)) return
     this.#frames.drain((frames, bytes) => this.#propose(frames, bytes), this.#options.clock.now())
     if (!this.#frames.isEmpty) this.#retryLater()
   }
@@ -198,6 +214,20 @@ export class Proposer implements FrameInbox {
     if (proposed === undefined) return false
     this.#copies.proposed(frames, proposed.index)
     this.#hold.proposed(proposed.index, frames.length)
+    return true
+  }
+
+  /** Proposes a report of the voters' clocks if one is due. Returns false if Raft accepts no entry now. */
+  #reportClocks(): boolean {
+    const bounds = this.#options.clockBounds?.()
+    const offsetMs = bounds && bounds.latestMs - this.#timeMs(this.#timeBase!)
+    const isNewLeader = this.#reportedOffsetMs === undefined
+    if (offsetMs !== undefined && (isNewLeader || Math.abs(offsetMs - this.#reportedOffsetMs!) > CLOCK_DRIFT_MS_MAX)) {
+      const frame = encodeNodeCommand(this.#options.group, { type: 'clocksRead', ...bounds!, isNewLeader })
+      if (!this.#propose([frame], frame.length)) return false
+      this.#reportedOffsetMs = offsetMs
+    }
+    this.#mayOweReport = false
     return true
   }
 

@@ -23,6 +23,7 @@ import {
   type StateMachine,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import { nextTurn, runInSlices } from '../base/time-slice.ts'
@@ -154,6 +155,7 @@ export class Replica implements StateMachine {
         (this.machine.memory.followsPop(frame) || this.machine.redis.hasRequeue(frame)) &&
         space.takeFromReserve(frame.length),
       machine: this.machine,
+      clockBounds: () => (this.machine.version >= featureVersions.downtime ? this.#clusterClock.bounds() : undefined),
       onClockSetBack: (ms) =>
         config.logger.warn("the cluster's clock was set back: new messages get earlier timestamps than older ones", {
           seconds: Math.round(ms / 1_000),

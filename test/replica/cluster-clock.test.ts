@@ -51,3 +51,16 @@ it('Of two clocks the earlier one counts, and a node that is alone has its own',
   expect(scene(0, YEAR_MS).errorMs()).toBe(0)
   expect(scene(YEAR_MS).errorMs()).toBe(YEAR_MS)
 })
+
+it('The bounds need the clocks of a majority, and one wrong clock moves only the harmless one', () => {
+  const errorsOf = (...errors: (number | undefined)[]) => {
+    const { state, cluster } = scene(...errors)
+    const bounds = cluster.bounds()
+    return bounds && [bounds.earliestMs, bounds.latestMs].map((ms) => ms - TRUE_MS - state.nowMs)
+  }
+  expect(errorsOf(YEAR_MS, undefined, undefined)).toBeUndefined()
+  expect(errorsOf(YEAR_MS, 0, undefined)).toEqual([0, YEAR_MS])
+  expect(errorsOf(-YEAR_MS, 0, undefined)).toEqual([-YEAR_MS, 0])
+  expect(errorsOf(YEAR_MS, 0, 3)).toEqual([3, 3])
+  expect(errorsOf(YEAR_MS)).toEqual([YEAR_MS, YEAR_MS])
+})

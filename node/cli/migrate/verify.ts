@@ -23,7 +23,7 @@ export interface Verification {
 }
 
 /**
- * When a key or field expires. meshmq's TTLs do not run while it has no leader, so an outage postpones its deadlines.
+ * When a key or field expires. meshmq's TTLs do not run during a long script, which so postpones its deadlines.
  * `earliest` is the deadline if that has been so for the whole migration.
  */
 interface Expiry {

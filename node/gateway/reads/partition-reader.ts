@@ -53,7 +53,11 @@ const BUCKET_RETRY_MS = 500
 const NO_BYTES = new Uint8Array(0)
 
 export interface PartitionReaderOptions {
-  readonly replica: { readonly machine: Pick<Machine, 'streams' | 'bucket' | 'redis'>; readonly isAlone: boolean }
+  readonly replica: {
+    readonly machine: Pick<Machine, 'streams' | 'bucket' | 'redis'>
+    readonly isAlone: boolean
+    wallNow?(): number
+  }
   readonly bodies: BodyReader
   readonly segments: () => SegmentReader
   readonly clock: Clock

@@ -42,6 +42,8 @@ import {
 const WAIT_MS_MAX = 5_000
 /** The most partitions that are searched concurrently for a timestamp, in a stream with offloaded segments. */
 const SEARCHES_MAX = 16
+/** The nodes' estimates of the cluster's clock differ a little, and none may hide a value that the leader still has. */
+const EXPIRY_TOLERANCE_MS = 100
 
 export class StreamReads {
   readonly keyCounts: KeyCounts
@@ -128,10 +130,13 @@ export class StreamReads {
   async storedValue(name: string, key: string): Promise<StoredValue | null> {
     const { plan, messages, lost } = await this.#reader.readPlanned(name, () => {
       const row = this.store(name).get(key)
-      if (row === undefined) return { ranges: [] }
-      const { offset, index, position, timeMs, wallMs, expiresMs, value } = row
+      const expiresMs = row === undefined ? 0 : this.#machine.streams.expiryOf(row)
+      // After an outage, a read may come before the entries that count the downtime and remove the value.
+      if (row === undefined || expiresMs + EXPIRY_TOLERANCE_MS < (this.#options.replica.wallNow?.() ?? 0))
+        return { ranges: [] }
+      const { offset, index, position, wallMs, value } = row
       const resident = value !== undefined && { resident: { key, wallMs, value } }
-      const expiry = Number.isFinite(expiresMs) && { expiresMs: wallMs + expiresMs - timeMs }
+      const expiry = Number.isFinite(expiresMs) && { expiresMs }
       return {
         ranges: [{ partition: 0, offset, count: 1, index, position, ...resident }],
         value: { offset, wallMs, ...expiry },

@@ -27,7 +27,7 @@ import type { BacklogUsage } from './usage.ts'
 /** The TTL setting of a queue. It counts from when a message was enqueued, or from `sinceMs` if that is later. */
 export interface QueueTtl {
   readonly ttlMs: number
-  /** The machine time since which the queue has had a TTL without a break. */
+  /** The time, on the clock of the queue's TTL, since which the queue has had a TTL without a break. */
   readonly sinceMs: number
 }
 
@@ -37,6 +37,10 @@ export class Backlog extends ReadyMessages {
    * those versions store the TTL in each message's metadata.
    */
   #ttl: QueueTtl | undefined
+  /** How far the clock of the messages' own TTLs is ahead of machine time (state/downtime.ts). */
+  ownDowntimeMs = 0
+  /** Likewise for the queue's TTL, and so for the times at which messages were enqueued. */
+  queueDowntimeMs = 0
   /** Possible poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
   readonly #possiblePoison = new PriorityLevel(defaults.priority)
   /** Messages that were requeued with a delay, such as a retry backoff. A timer makes them ready when they are due. */
@@ -84,14 +88,16 @@ export class Backlog extends ReadyMessages {
 
   /** Machine time at which messages expire next, or infinity if none does. */
   get expiresMs(): number {
-    return this.#ttl === undefined ? this.#ownExpiresMs : Math.min(this.#ownExpiresMs, this.#oldestExpiresMs)
+    return Math.max(
+      0,
+      this.#ttl === undefined ? this.#ownExpiresMs : Math.min(this.#ownExpiresMs, this.#oldestExpiresMs),
+    )
   }
 
   /** Machine time of the next expiry if only the messages' own TTLs count. */
   get #ownExpiresMs(): number {
-    return this.isOneList && this.#possiblePoison.length === 0
-      ? this.defaultLevel.expiresMs
-      : this.#expiresFirst().expiresMs
+    const first = this.isOneList && this.#possiblePoison.length === 0 ? this.defaultLevel : this.#expiresFirst()
+    return first.expiresMs - this.ownDowntimeMs
   }
 
   /**
@@ -131,12 +137,14 @@ export class Backlog extends ReadyMessages {
 
   /** Machine time at which an enqueued message expires, by its own TTL or by that of the queue. */
   expiresMsOf(metadata: MessageMetadata | undefined): number {
-    return Math.min(expiresMs(metadata), this.#queueExpiresMs(metadata))
+    return Math.max(0, Math.min(expiresMs(metadata) - this.ownDowntimeMs, this.#queueExpiresMs(metadata)))
   }
 
   #queueExpiresMs(metadata: MessageMetadata | undefined): number {
     if (this.#ttl === undefined) return Number.POSITIVE_INFINITY
-    return Math.max(metadata?.enqueuedMs ?? 0, this.#ttl.sinceMs) + (this.#ttl.ttlMs || MOMENT_MS)
+    return (
+      Math.max(metadata?.enqueuedMs ?? 0, this.#ttl.sinceMs) + (this.#ttl.ttlMs || MOMENT_MS) - this.queueDowntimeMs
+    )
   }
 
   /** Sets the queue's TTL, which also applies to the messages that are already in the backlog. */

@@ -2,6 +2,7 @@
 
 import { finishFlows, flowSections } from '../flows/checkpoint.ts'
 import { protocolSections } from '../protocols.ts'
+import { downtimeSections } from './downtime.ts'
 import { exchangeSections } from './exchanges.ts'
 import { Section } from './format/section.ts'
 import { machineSections } from './machine.ts'
@@ -29,6 +30,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...userSections,
   ...sessionSections,
   ...queueSections,
+  ...downtimeSections,
   ...consumerSections,
   ...messageSections,
   ...resultSections,

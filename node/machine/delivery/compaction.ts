@@ -37,6 +37,7 @@ const WRITE_WORK_MAX = 16
 const FIELDS_PER_STEP = 64
 const FIELD_WORK = 8
 
+/** Unlike in a row, `expiresMs` is in machine time. */
 export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
 
 export function compactionKeyOf({ key, topic }: Envelope): string {
@@ -66,15 +67,15 @@ export function putCompacted(
   key: string,
   value?: Value,
 ): void {
-  const { keyWatcher, timeMs } = context.state
+  const { keyWatcher, timeMs, downtime } = context.state
   const compacted = partition.compacted!
   const previous = compacted.directory && compacted.get(key)
   const existed = previous !== undefined && isKey(previous)
-  const isMissing = compacted.directory !== undefined && (!existed || previous.expiresMs <= timeMs)
+  const isMissing = compacted.directory !== undefined && (!existed || downtime.expiryOf(previous) <= timeMs)
   if (isMissing && value !== undefined && isKey(value)) recordCreation(context.state, key)
   if (keyWatcher !== undefined && existed) {
     // An expired key may be written again before its timer has run.
-    if (previous.expiresMs <= timeMs) keyWatcher.removed(key, 'expired')
+    if (downtime.expiryOf(previous) <= timeMs) keyWatcher.removed(key, 'expired')
     else if (value === undefined || !isKey(value)) keyWatcher.removed(key, 'del')
   }
   // A *hidden* value is one that only Redis clients can read. If it replaces an ordinary value, other readers must see
@@ -102,7 +103,7 @@ function writeRow(context: ApplyContext, stream: Stream, partition: Partition, k
       timeMs,
       wallMs,
       timestampMs,
-      expiresMs,
+      expiresMs: expiresMs + context.state.downtime.keysMs,
       quotaOwner,
       writer: value.writer ?? writerIn(context.state, stream),
       value: value.value,
@@ -157,7 +158,8 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
     for (; done < most; done++) {
       const { first: expiring } = compacted.expiring
       const hash = compacted.directory?.expiringFields.first
-      if (expiring !== undefined && expiring.expiresMs <= timeMs) putCompacted(context, stream, partition, expiring.key)
+      if (expiring !== undefined && state.downtime.expiryOf(expiring) <= timeMs)
+        putCompacted(context, stream, partition, expiring.key)
       else if (fieldExpiryOf(hash) <= state.wallMs)
         done = Math.min(most - 1, done + expireFields(context, stream, hash!))
       else if (!step(state, stream, partition, timeMs)) break
@@ -174,7 +176,8 @@ function expireFields(context: ApplyContext, store: Stream, row: CompactedRow): 
   const { wallMs } = context.state
   const value = (row.value as Values['hash']).clone()
   const removed = value.removeExpired(wallMs, FIELDS_PER_STEP)
-  const rest = { ...row, value, bytes: row.key.length + value.bytes, timestampMs: wallMs }
+  const expiresMs = context.state.downtime.expiryOf(row)
+  const rest = { ...row, value, expiresMs, bytes: row.key.length + value.bytes, timestampMs: wallMs }
   putCompacted(context, store, store.partitions[0]!, row.key, value.size > 0 ? rest : undefined)
   return FIELD_WORK * removed
 }
@@ -183,14 +186,18 @@ function expireFields(context: ApplyContext, store: Stream, row: CompactedRow): 
  * Returns the machine time at which a compacted partition next needs its stream's timer. Values with a TTL expire on
  * time. Dropping obsolete messages is delayed and batched, because in an idle cluster each timer run costs a log entry.
  */
-export function dueMsOf({ timeMs, clockMs }: State, { retention }: Stream, compacted: CompactedMessages): number {
+export function dueMsOf(
+  { timeMs, clockMs, downtime }: State,
+  { retention }: Stream,
+  compacted: CompactedMessages,
+): number {
   const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = compacted
   const replacedMs = (oldestReplaced?.replacedMs ?? NEVER) + REPLACED_KEPT_MS
   const tombstoneMs = (oldestTombstone?.timeMs ?? NEVER) + TOMBSTONE_KEPT_MS
   const oldMs = rows.first === oldestPending ? NEVER : rows.first!.timeMs + retention.ageMs
   const dropMs = Math.max(Math.min(replacedMs, tombstoneMs, oldMs), timeMs + AGE_CHECK_MS_MIN)
   const fieldMs = timeMs + Math.max(0, fieldExpiryOf(compacted.directory?.expiringFields.first) - clockMs)
-  return Math.min(expiring.first?.expiresMs ?? NEVER, fieldMs, dropMs)
+  return Math.min(downtime.expiryOf(expiring.first) ?? NEVER, fieldMs, dropMs)
 }
 
 /**

@@ -35,7 +35,7 @@ export function enqueue(
       return
     }
     const startMs = state.timeMs + (awaited > 0 ? POP_GRACE_MS - shortestMs : 0)
-    const metadata = timedMetadata(state, startMs, range.metadata, ttlMs, queueTtlMs)
+    const metadata = timedMetadata(state, queue, startMs, range.metadata, ttlMs, queueTtlMs)
     addToBacklog(state, queue, withMetadata(range, metadata))
     state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(metadata))
     if (shortestMs === 0) {
@@ -64,14 +64,15 @@ function unservedPops({ blockedPops }: State, { name, isPaused, backlog }: Queue
  */
 function timedMetadata(
   { rules }: State,
+  { backlog }: Queue,
   timeMs: number,
   metadata: MessageMetadata | undefined,
   ttlMs: number,
   queueTtlMs: number,
 ): MessageMetadata | undefined {
   if (!rules.appliesTtlChanges) return withTtl(metadata, Math.min(ttlMs, queueTtlMs), timeMs)
-  const own = ttlMs === Number.POSITIVE_INFINITY ? metadata : withTtl(metadata, ttlMs, timeMs)
-  return queueTtlMs === Number.POSITIVE_INFINITY ? own : withEnqueueTime(own, timeMs)
+  const own = ttlMs === Number.POSITIVE_INFINITY ? metadata : withTtl(metadata, ttlMs, timeMs + backlog.ownDowntimeMs)
+  return queueTtlMs === Number.POSITIVE_INFINITY ? own : withEnqueueTime(own, timeMs + backlog.queueDowntimeMs)
 }
 
 export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {

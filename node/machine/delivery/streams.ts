@@ -222,7 +222,7 @@ function appendCompacted(
 ): void {
   const key = compactionKeyOf(envelope)
   const { kind } = readKeyWrite(keyWrite)
-  const keptMs = kind === 'update' ? partition.compacted!.getVisible(key)?.expiresMs : undefined
+  const keptMs = kind === 'update' ? context.state.downtime.expiryOf(partition.compacted!.getVisible(key)) : undefined
   const expiresMs = keptMs ?? context.state.timeMs + (stream.kind === 'compacted' ? Number.POSITIVE_INFINITY : ttlMs)
   const location = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
   const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs, quotaOwner }

@@ -16,7 +16,8 @@ import { ttlOf } from './enqueue.ts'
 export function applyTtl(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
   const hasTtl = ttlOf(state, queue) !== Number.POSITIVE_INFINITY
-  queue.ttlSinceMs = hasTtl ? Math.min(queue.ttlSinceMs, state.timeMs) : Number.POSITIVE_INFINITY
+  const nowMs = state.timeMs + queue.backlog.queueDowntimeMs
+  queue.ttlSinceMs = hasTtl ? Math.min(queue.ttlSinceMs, nowMs) : Number.POSITIVE_INFINITY
   restoreTtl(state, queue)
   watchExpiry(state, queue)
 }

@@ -70,6 +70,16 @@ export type NodeCommand =
     }
   /** The node has started again. Detaches every session that is still attached to one of its previous boots. */
   | ({ readonly type: 'nodeStarted' } & Boot)
+  /**
+   * The clocks of a majority of the voters show at least `earliestMs`, and those of a majority at most `latestMs`.
+   * `isNewLeader` marks a leader's first report, which ends an outage. Since machine version 10.
+   */
+  | {
+      readonly type: 'clocksRead'
+      readonly earliestMs: number
+      readonly latestMs: number
+      readonly isNewLeader: boolean
+    }
   /** The leader can no longer reach this boot. Detaches its sessions. */
   | ({ readonly type: 'nodeLost' } & Boot)
   /**

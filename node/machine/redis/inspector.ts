@@ -23,7 +23,7 @@ export class KeyInspector {
     const row = kind === 'value' ? valueAt(state, name) : undefined
     // Machine time stands still between log entries.
     const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
-    const ttlMs = Math.ceil((row?.expiresMs ?? keyExpiresMs(objectAt(state, name))) - nowMs)
+    const ttlMs = Math.ceil((state.downtime.expiryOf(row) ?? keyExpiresMs(objectAt(state, name))) - nowMs)
     if (ttlMs <= 0) return undefined
     const key = { name, ...(Number.isFinite(ttlMs) && { ttlMs }) }
     if (kind === 'list') return { ...key, type: kind, form: 'queue', length: listLength(state.queues.get(name)!) }

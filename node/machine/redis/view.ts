@@ -85,7 +85,10 @@ export class RedisView {
   /** Whether the key's TTL may have ended. Wall times are whole milliseconds, so up to one more may have passed. */
   #isDue(name: string, { nowMs }: Now): boolean {
     const state = this.#state
-    return Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
+    return (
+      Math.min(state.downtime.expiryOf(valueAt(state, name)) ?? Infinity, keyExpiresMs(objectAt(state, name))) <=
+      nowMs + 1
+    )
   }
 
   /** Whether the transactions have only reads and empty polls, as far as this replica knows. */

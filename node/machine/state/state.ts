@@ -39,6 +39,7 @@ import { StreamTotals } from '../stream/totals.ts'
 import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup/ids.ts'
 import { deniedFeed } from './denied-streams.ts'
+import { Downtime } from './downtime.ts'
 import { Exchanges } from './exchanges.ts'
 import { KeyCreations } from './key-creations.ts'
 import type { Consumer } from './objects/consumer.ts'
@@ -228,6 +229,7 @@ export class State {
   protectedPatterns: readonly string[] = []
   /** The wall-clock time of the last successful backup. */
   lastBackupMs: number | undefined
+  readonly downtime = new Downtime()
   readonly policies = new Policies()
   /** The timer that applies policy changes to the queues, streams and exchanges in `policies.pending`. */
   readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)

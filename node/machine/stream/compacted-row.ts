@@ -18,7 +18,7 @@ export interface CompactedMessage {
   readonly wallMs: number
   /** An upper bound of the timestamp that the producer gave the message. */
   readonly timestampMs: number
-  /** When the message expires, in machine time. Infinity if it has no TTL. */
+  /** When the value expires, or infinity. `Downtime.expiryOf` converts it to machine time. */
   readonly expiresMs: number
   /** The user toward whose quotas the value counts while it is current. Most rows lack the field, to save memory. */
   quotaOwner?: string | undefined

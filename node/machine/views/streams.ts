@@ -67,6 +67,11 @@ export class StreamsView extends View {
       ? { get: compacted!.getVisible.bind(compacted), keys: keysFrom.bind(undefined, compacted!) }
       : undefined,
   )
+  /** When the value of a store expires, by the cluster's clock. Infinity if it has no TTL. */
+  expiryOf(row: { readonly expiresMs: number }): number {
+    const { clockMs, timeMs, downtime } = this.state
+    return clockMs + downtime.expiryOf(row) - timeMs
+  }
   /**
    * For each partition, returns the first offset that was stored at or after `wallMs`. If that offset is sealed,
    * returns the segment that the caller must search instead.

@@ -4,6 +4,7 @@ import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { disrupt, hear } from './consumer-groups.ts'
+import { readClocks } from './downtime.ts'
 import { setAlarm } from './memory.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { excessOf } from './quotas.ts'
@@ -54,6 +55,8 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       if (model.machineVersion >= 6 && model.queues.some(({ id, group }) => id === command.queue && group))
         model.fedGroups.add(command.queue)
       return
+    case 'clocksRead':
+      return readClocks(model, command)
     case 'membersHeard':
       return hear(model, command.members)
     case 'nodeLost': {

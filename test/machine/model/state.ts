@@ -524,6 +524,8 @@ export class ModelState {
   readonly limits: Record<string, number | undefined> = {}
   readonly protectedPatterns = new Set<string>()
   lastBackupMs: number | undefined
+  /** The cluster's clock minus machine time, as last reported. */
+  clockOffsetMs = Number.POSITIVE_INFINITY
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
     { name: 'amq.match', kind: 'headers' },

@@ -313,13 +313,24 @@ export const nodeRows: NodeRows = {
   },
   membersHeard: (model, random) => ({ members: drawHeard(model, random) }),
   topicsScanned: drawScan,
+  clocksRead: (model, random) => {
+    const lastMs = Number.isFinite(model.clockOffsetMs) ? model.timeMs + model.clockOffsetMs : model.clockMs
+    const earliestMs = Math.max(0, Math.round(lastMs) + random.oneOf(-500, 30, 300, 5000, 100_000))
+    return { earliestMs, latestMs: earliestMs + random.oneOf(0, 0, 100, -1), isNewLeader: random.chance(0.8) }
+  },
   advance: () => ({}),
 }
 
 function nodeFrame(model: Model, random: Chooser): TestFrame | undefined {
   // An alarm ends soon, since little else happens while it lasts.
   const memoryMeasured = model.alarmedNodes.size > 0 ? 20 : 1
-  const type = random.rowOf(nodeRows, { attach: 12, detach: 4, openSession: 3, memoryMeasured })
+  const type = random.rowOf(nodeRows, {
+    attach: 12,
+    detach: 4,
+    openSession: 3,
+    memoryMeasured,
+    clocksRead: model.machineVersion >= 10 ? 3 : 1,
+  })
   const fields = nodeRows[type](model, random)
   return fields && { kind: 'node', command: withoutUndefined({ type, ...fields }) }
 }

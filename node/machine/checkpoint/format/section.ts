@@ -159,6 +159,9 @@ export const Section = {
   requeuedBytes: 169,
   /** The recent creations of Redis keys, for WATCH. Since machine version 9. */
   keyCreations: 159,
+  /** This section and the next one exist since machine version 10. */
+  downtime: 218,
+  queueDowntimes: 219,
   /** The last section. It has the total numbers of chunks and of rows, so that the reader detects missing data. */
   end: 19,
 } as const

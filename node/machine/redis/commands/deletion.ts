@@ -58,7 +58,7 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   if (kind === 'none' || (kind === 'list' && listLength(state.queues.get(name)!) === 0)) return { count: 0 }
   if (kind === 'other' || (kind !== 'value' && !state.rules.expiresAllKeys)) return wrongKind
   const [row, object] = [kind === 'value' ? valueAt(state, name) : undefined, objectAt(state, name)]
-  const [previousMs, expiresMs] = [row?.expiresMs ?? keyExpiresMs(object), state.timeMs + ttlMs]
+  const [previousMs, expiresMs] = [state.downtime.expiryOf(row) ?? keyExpiresMs(object), state.timeMs + ttlMs]
   const hasTtl = Number.isFinite(previousMs)
   const holds = { none: !hasTtl, some: hasTtl, longer: expiresMs > previousMs, shorter: expiresMs < previousMs }
   if (!when.every((each) => holds[each])) return { count: 0 }

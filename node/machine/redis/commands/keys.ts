@@ -164,12 +164,13 @@ function describeKind(
   kind: KeyKind,
 ): KeyDescription {
   if (kind === 'value') {
-    const { offset, version = offset, index, position, expiresMs, value } = valueAt(state, name)!
+    const row = valueAt(state, name)!
+    const { offset, version = offset, index, position, value } = row
     return {
       kind,
       version: `value ${storeOf(state)!.id} ${version}`,
       length: 0,
-      ttlMs: Math.max(0, expiresMs - nowMs),
+      ttlMs: Math.max(0, state.downtime.expiryOf(row) - nowMs),
       ...(value === undefined ? { logRange: { index, position, count: 1 } } : { value }),
     }
   }

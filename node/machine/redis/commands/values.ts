@@ -27,7 +27,9 @@ export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
   const kind = visibleKindOf(state, name)
   if (kind !== 'none' && kind !== 'value') return wrongKind
   const expiresMs =
-    ttlMs === 'kept' ? (valueAt(state, name)?.expiresMs ?? Number.POSITIVE_INFINITY) : state.timeMs + ttlMs
+    ttlMs === 'kept'
+      ? (state.downtime.expiryOf(valueAt(state, name)) ?? Number.POSITIVE_INFINITY)
+      : state.timeMs + ttlMs
   const position = messagePosition(context.frame, message)
   const bytes = frame.size(message) + name.length
   writeValue(context, name, { index: context.index, position, bytes, expiresMs, quotaOwner: state.usage.quotaOwner })

@@ -172,7 +172,7 @@ export class Drafts {
       row,
       logged: isLogged ? (kind as Draft['logged']) : undefined,
       value,
-      expiresMs: row?.expiresMs ?? (isLogged ? keyExpiresMs(object) : NEVER),
+      expiresMs: this.#state.downtime.expiryOf(row) ?? (isLogged ? keyExpiresMs(object) : NEVER),
       isChanged: false,
       keepsVersion: false,
       isOwned: false,

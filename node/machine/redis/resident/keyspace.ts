@@ -352,7 +352,8 @@ export class TransactionKeyspace implements Keyspace {
     const offsetMs = this.#state.wallMs - this.#state.timeMs
     // The offset between machine time and wall clock jitters with rounding. Prefer the offset from when the key was
     // written, so that clients read back exactly the expiry time that they set.
-    const rowOffsetMs = row?.expiresMs === expiresMs ? row.wallMs - row.timeMs : offsetMs
+    const { downtime } = this.#state
+    const rowOffsetMs = row && downtime.expiryOf(row) === expiresMs ? row.wallMs - row.timeMs : offsetMs
     return Math.max(this.nowMs, Math.round(expiresMs + (Math.abs(rowOffsetMs - offsetMs) < 2 ? rowOffsetMs : offsetMs)))
   }
 

@@ -29,7 +29,7 @@ export function isEmptiedList(state: State, name: string): boolean {
 
 function unexpiredRowAt(state: State, name: string): CompactedRow | undefined {
   const row = storeOf(state)?.compacted?.get(name)
-  return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
+  return row !== undefined && state.downtime.expiryOf(row) > state.timeMs ? row : undefined
 }
 
 export function objectAt({ queues, streams }: State, name: string): Queue | Stream | undefined {

@@ -1,0 +1,56 @@
+/**
+ * Makes the TTLs of keys, store values and messages count the time in which the cluster had no leader. Whatever deletes
+ * data that nobody has given a TTL, or needs a client to renew it, still pauses: retention, dead letters, leases.
+ *
+ * The leader reports two bounds of the cluster's clock, each of which a majority vouches for. An outage lasts from the
+ * upper bound before it to the lower bound after it, so one wrong clock cannot lengthen it.
+ */
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Queue, State, Stream } from '../state/state.ts'
+import { watchExpiry } from './dispatch.ts'
+
+export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNewLeader }: Fields): void {
+  if (!state.rules.countsDowntime || !isTime(earliestMs) || !isTime(latestMs) || latestMs < earliestMs) return
+  const { downtime, timeMs } = state
+  // Under one leader, machine time does not pause. So a change of the offset means that the clocks were set.
+  const outageMs = isNewLeader === true ? Math.floor(earliestMs - timeMs - downtime.clockOffsetMs) : 0
+  if (outageMs > 0) {
+    downtime.keysMs += outageMs
+    for (const stream of state.streams.values()) passKeys(state, stream, outageMs)
+    for (const queue of state.queues.values()) {
+      passKey(state, queue, outageMs)
+      // Whoever restores a backup wants its messages back, however old it is.
+      if (!downtime.isRestored) passMessages(state, queue, outageMs)
+    }
+    state.workUnits += state.queues.size + state.streams.size
+  }
+  downtime.clockOffsetMs = latestMs - timeMs
+  downtime.isRestored = false
+}
+
+function isTime(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function passKeys(state: State, stream: Stream, outageMs: number): void {
+  passKey(state, stream, outageMs)
+  const expiresMs = state.downtime.expiryOf(stream.compacted?.expiring.first)
+  if (expiresMs !== undefined) state.timers.setNoLater(stream.ageCheck, Math.max(state.timeMs, expiresMs))
+}
+
+/** The TTL of a Redis list or stream is the time of its timer. */
+function passKey({ timers, timeMs }: State, { asKey }: Queue | Stream, outageMs: number): void {
+  if (asKey !== undefined) timers.setNoLater(asKey.expiry, Math.max(timeMs, asKey.expiry.atMs - outageMs))
+}
+
+function passMessages(state: State, queue: Queue, outageMs: number): void {
+  const { name, deadLetterOf, settings, backlog } = queue
+  if (name === DEAD_LETTERS || deadLetterOf > 0 || state.overrides.namesDeadLetterQueue(name)) return
+  backlog.ownDowntimeMs += outageMs
+  // The TTL of an SQS queue is its retention period.
+  if (settings.protocol?.name !== Protocol.sqs) backlog.queueDowntimeMs += outageMs
+  watchExpiry(state, queue)
+}

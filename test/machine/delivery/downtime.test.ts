@@ -1,0 +1,74 @@
+/** TTLs count the time in which the cluster had no leader. */
+import { expect, it } from 'vitest'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import type { SettingChanges } from '../../../wire/model/queue-settings.ts'
+import { MirroredWorld } from '../support/checkpoints.ts'
+import { World } from '../support/world.ts'
+
+const HOUR_MS = 3_600_000
+const START_MS = 1_800_000_000_000
+
+/** Each queue has one message, and a TTL of an hour. */
+function begin(first: World = new MirroredWorld()) {
+  let world = first
+  if (world instanceof MirroredWorld) world.raise(MACHINE_VERSION)
+  else world.machine.raise(MACHINE_VERSION)
+  const client = world.open({ leaseMs: HOUR_MS })
+  const queues: Record<string, SettingChanges> = {
+    dead: {},
+    jobs: { deadLetter: 'dead' },
+    sqs: { protocol: { name: 'sqs', values: {} } },
+  }
+  for (const [queue, settings] of Object.entries(queues)) {
+    client.queue(queue, 'a')
+    client.control({ type: 'configureQueue', queue, settings: { ...settings, ttlMs: HOUR_MS } })
+  }
+  client.publish('a')
+  /** The clocks are given by how far they are ahead of machine time. */
+  const report = (isNewLeader: boolean, earliest: number, latest = earliest) => {
+    const nowMs = START_MS + Math.floor(world.machine.timeMs)
+    world.node({ type: 'clocksRead', earliestMs: nowMs + earliest, latestMs: nowMs + latest, isNewLeader })
+    world.advance(1)
+  }
+  const ready = () => Object.keys(queues).map((queue) => world.machine.queues.stats(queue)!.ready)
+  const restore = () => {
+    world.machine.leaveCluster(world.machine.appliedIndex + 2 ** 30)
+    world = Object.assign(new World(world.machine), { timeMs: world.timeMs })
+  }
+  return { client, report, ready, restore }
+}
+
+it('An outage expires messages, but no dead letters and none that SQS retains', () => {
+  const { client, report, ready } = begin()
+  report(true, 0)
+  report(true, HOUR_MS / 2)
+  expect(ready()).toEqual([1, 1, 1])
+  client.publish('a')
+  report(true, HOUR_MS + 1_000)
+  expect(ready()).toEqual([3, 1, 2])
+})
+
+it('Clocks that are set under one leader expire nothing, also after the next election', () => {
+  const { report, ready } = begin()
+  report(true, 0)
+  report(false, 2 * HOUR_MS)
+  report(true, 2 * HOUR_MS + 1_000)
+  expect(ready()).toEqual([1, 1, 1])
+})
+
+it('One wrong clock expires nothing, whether it is behind before the outage or ahead after it', () => {
+  const { report, ready } = begin()
+  report(true, -2 * HOUR_MS, 0)
+  report(true, 1_000, 2 * HOUR_MS)
+  expect(ready()).toEqual([1, 1, 1])
+})
+
+it('A restored backup keeps its messages, and counts only later outages', () => {
+  const { report, ready, restore } = begin(new World())
+  report(true, 0)
+  restore()
+  report(true, 2 * HOUR_MS)
+  expect(ready()).toEqual([1, 1, 1])
+  report(true, 4 * HOUR_MS)
+  expect(ready()).toEqual([2, 0, 1])
+})

@@ -1,0 +1,23 @@
+/** TTLs that count an outage, in the reference model. It moves each expiry time, where the machine moves clocks. */
+import type { NodeCommand } from '../../../node/machine/entry/node-command.ts'
+import { DEAD_LETTERS, type ModelState } from './state.ts'
+
+export function readClocks(model: ModelState, command: Extract<NodeCommand, { type: 'clocksRead' }>): void {
+  if (model.machineVersion < 10 || command.latestMs < command.earliestMs) return
+  const outageMs = Math.floor(command.earliestMs - model.timeMs - model.clockOffsetMs)
+  model.clockOffsetMs = command.latestMs - model.timeMs
+  if (!command.isNewLeader || outageMs <= 0) return
+  for (const { messages } of model.streams.flatMap(({ partitions }) => partitions)) {
+    for (const each of messages)
+      if (each.expiresMs !== undefined) Object.assign(each, { expiresMs: each.expiresMs - outageMs })
+  }
+  const holders = [...model.queues, ...model.overrides].map(({ settings }) => settings.deadLetter)
+  for (const queue of model.queues) {
+    if (queue.name === DEAD_LETTERS || holders.includes(queue.name)) continue
+    const queueMs = queue.settings.protocol?.name === 'sqs' ? 0 : outageMs
+    for (const each of model.messages.filter((message) => message.queue === queue))
+      Object.assign(each, { expiresMs: each.expiresMs - outageMs, enqueuedMs: each.enqueuedMs - queueMs })
+    if (queue.ttlSinceMs !== undefined) queue.ttlSinceMs -= queueMs
+    queue.changedMs = model.timeMs
+  }
+}
