@@ -63,6 +63,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly space: FreeSpace
   readonly replica: Replica
   readonly memory: AlarmReporter
+  readonly heap: NodeCoreOptions['heap']
   readonly dataLossGuard: DataLossGuard
   readonly segments: StreamSegments
   readonly bucket: NodeBucket
@@ -110,6 +111,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock: options.clock,
     })
     this.mesh = options.mesh
+    this.heap = options.heap
     this.space = this.#makeSpace()
     this.replica = this.#makeReplica()
     this.memory = new AlarmReporter({

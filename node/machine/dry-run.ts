@@ -1,30 +1,33 @@
 /**
- * Applies commands to a copy of the definitions: virtual hosts, queues, streams, exchanges, bindings, overrides,
- * policies, limits, schedules and users, without any message. An import of definitions uses it to learn whether the
- * cluster would reject a part, before it changes anything. The real command handlers run, so no rule is written twice.
+ * Applies commands to a copy of the definitions (definitions-copy.ts). An import uses it to learn whether the cluster
+ * would reject a part, before it changes anything. The real command handlers run, so no rule is written twice.
+ *
+ * The generators yield after each copied object, so that the caller can limit their time and memory.
  */
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import { isRemoval } from '../../wire/frames/control.ts'
-import { clusterLimits, LIMIT_NAMES } from '../../wire/model/cluster-limits.ts'
+import { streamDenial } from '../../wire/model/permissions/decisions.ts'
+import { prefixOf } from '../../wire/model/virtual-host.ts'
 import { settingText } from './base/setting-text.ts'
 import { clientOf, forwardingOf, inUseText, type Source, sourcesOf, sourceText } from './commands/deletion/in-use.ts'
 import { strictQueueRejection, strictStreamRejection } from './commands/deletion/strict-deletion.ts'
 import { applyIfAllowed } from './commands/permissions.ts'
 import { invalid, precondition } from './commands/result.ts'
-import { declareStream } from './commands/streams/streams.ts'
 import { commandOf } from './commands/table.ts'
+import { DefinitionsCopy } from './definitions-copy.ts'
 import { type Fields, readFields } from './entry/msgpack-reader.ts'
-import { addTopicBinding, changeSettings } from './lifecycle/queues.ts'
-import { createState, kafkaOf } from './protocols.ts'
+import { may } from './routing/authorize.ts'
 import { ApplyContext } from './state/apply-context.ts'
-import { AbsentQueue, Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
-import { addStreamGroup, keepKeys, Queue, Session, type State } from './state/state.ts'
-import { recountStream, uncountStream } from './state/usage/streams.ts'
+import { Queue, Session, type State, type Stream } from './state/state.ts'
+
+/** An estimate of the heap that the fields of an applied command keep, for each byte of the command. */
+const HEAP_PER_COMMAND_BYTE = 4
 
 export class DryRun {
-  readonly #copy = createState()
+  readonly #definitions: DefinitionsCopy
+  readonly #copy: State
   readonly #live: State
   readonly #session: Session
   /** The sources that led to a pruned object, each with its route at that time. */
@@ -32,53 +35,75 @@ export class DryRun {
   /** The names of the pruned streams, by their ids in the live state. */
   readonly prunedStreams = new Map<number, string>()
 
-  private constructor(live: State, { id, name, user, isTrusted }: Session) {
+  /** The live queues that have a route for their dead letters. The first pruned object fills the list. */
+  #forwarding: Queue[] | undefined
+  #commandBytes = 0
+
+  private constructor(live: State, own: Session) {
+    const { id, name, user, isTrusted } = own
+    const stranger = new Session(0, '', 0, 0, 0)
     this.#live = live
     this.#session = Object.assign(new Session(id, name, 0, 0, 0, user), { isTrusted })
+    this.#definitions = new DefinitionsCopy(live, (owner) => (owner === own ? this.#session : stranger))
+    this.#copy = this.#definitions.state
   }
 
-  /**
-   * Creates a dry run with a copy of the definitions, and yields after each copied object. Entries may be applied
-   * meanwhile. Like any change after the copy, they may make the result of the dry run wrong.
-   */
-  static *of(state: State, session: Session): Generator<undefined, DryRun> {
-    const run = new DryRun(state, session)
-    const copy = run.#copy
-    copy.machineVersion = state.machineVersion
-    copy.appliedIndex = state.appliedIndex
-    copy.bucket.name = state.bucket.name
-    copy.protectedPatterns = state.protectedPatterns
-    copy.overrides.replaceAll([...state.overrides])
-    for (const policy of state.policies.all()) copy.policies.set(policy)
-    for (const schedule of state.schedules) copy.schedules.set(schedule)
-    for (const { creator } of kafkaOf(state).consumerGroups.byName.values()) copy.users.queues.add(creator, 1)
-    yield* copyUsers(state, copy)
-    const stranger = new Session(0, '', 0, 0, 0)
-    const queues = [...state.queues.values()]
-    yield* copyQueues(queues, copy, (owner) => (owner === session ? run.#session : stranger))
-    // The streams may exceed a limit that was lowered, so the real limits apply only after they are copied.
-    for (const name of LIMIT_NAMES) copy.limits.set(name, clusterLimits[name].highest)
-    yield* copyStreams(state, copy, stranger)
-    copy.limits.clear()
-    for (const [name, value] of state.limits) copy.limits.set(name, value)
-    // The queues' settings are copied only now, because they may name other queues and streams.
-    yield* copySettings(queues, copy)
-    yield* copyExchanges(state, copy)
+  /** An estimate of the heap that the dry run takes now. */
+  get bytes(): number {
+    return this.#definitions.bytes + HEAP_PER_COMMAND_BYTE * this.#commandBytes
+  }
+
+  static *of(live: State, session: Session): Generator<undefined, DryRun> {
+    const run = new DryRun(live, session)
+    yield* run.#definitions.copyTables()
+    // The checks of permissions search for the streams that the user is denied.
+    const user = live.users.get(session.user)
+    const streams = user === undefined ? [] : [...live.streams.values()]
+    yield* run.#definitions.include(streams.filter(({ name }) => streamDenial(user!, 'read', name)))
     return run
   }
 
   /** Applies a MessagePack-encoded command. Returns why the cluster would reject it. */
-  apply(command: Uint8Array): Rejection | undefined {
+  *apply(command: Uint8Array): Generator<undefined, Rejection | undefined> {
     // `readFields` skips a frame header, which this bare command lacks. The negative start offset makes up for that.
     const fields = readFields(command, viewOf(command), -LOG_HEADER_BYTES, LOG_HEADER_BYTES + command.length)
     const context = new ApplyContext(this.#copy, ++this.#copy.appliedIndex)
     context.frame = 0
     const row = commandOf(this.#copy, fields?.type)
     if (fields === undefined || !row?.dryRun) return invalid('no such command in a dry run')
+    yield* this.#definitions.include(this.#searchedBy(fields))
+    if (!isRemoval(fields.type as string)) this.#commandBytes += command.length
     this.#recordSources(fields)
     const result = applyIfAllowed(row, context, this.#session, fields)
     if (result === undefined || !('code' in result)) return this.#useRejection(fields)
     return result.code === 'NotFound' && isRemoval(fields.type as string) ? undefined : result
+  }
+
+  /** The live objects that the command does not name, but finds by a search. The copy must have them for that. */
+  #searchedBy({ type, queue, stream, exchange, virtualHost, strict, ifUnused }: Fields): (Queue | Stream)[] {
+    const live = this.#live
+    if (type === 'overrideSettings') {
+      const groups = [...live.groups.values()].map((group) => group.queue)
+      return groups.filter(({ name }) => !may(live, this.#session, 'read', name))
+    }
+    if (type === 'addVirtualHost' && typeof virtualHost === 'string') {
+      if (live.exchanges.virtualHosts.has(prefixOf(virtualHost))) return []
+      const start = `${prefixOf(virtualHost)}.`
+      return [...live.queues.values(), ...live.streams.values()].filter(
+        (each) =>
+          each.name.startsWith(start) ||
+          (each instanceof Queue && settingText(each.settings.deadLetter).includes(start)),
+      )
+    }
+    if (type !== 'deleteQueue' && type !== 'deleteStream' && type !== 'deleteExchange') return []
+    const table = type === 'deleteExchange' ? live.exchanges : type === 'deleteQueue' ? live.queues : live.streams
+    const target = table.get((queue ?? stream ?? exchange) as string)
+    if (target === undefined) return []
+    const deleted = [target, ...('groups' in target ? [...target.groups].map((group) => group.queue) : [])]
+    const named = deleted.flatMap(({ name }) => [...(live.deadLetterSources.get(name) ?? [])])
+    if ((strict ?? ifUnused) !== true) return named
+    this.#forwarding ??= [...live.queues.values()].filter((each) => forwardingOf(live, each))
+    return [...named, ...(sourcesOf(live, target, { workUnits: 0 }, this.#forwarding) as Queue[])]
   }
 
   /** The copy has neither messages nor consumers, so a strict deletion is also checked against the live state. */
@@ -111,89 +136,5 @@ export class DryRun {
       if (remains && settingText(forwardingOf(copy, source)) === route) return problem
     }
     return undefined
-  }
-}
-
-function* copyUsers({ users }: State, { users: copies }: State): Generator<undefined> {
-  for (const { name, password, tokens, accessKeys, trust, rights, denied, quotas, metadata } of [...users]) {
-    const user = Object.assign(copies.add(name), { password, quotas })
-    copies.setPermissions(user, rights, denied)
-    copies.setMetadata(user, metadata)
-    for (const [token, digest] of tokens) copies.setToken(user, token, digest)
-    for (const id of accessKeys) copies.addAccessKey(user, id)
-    for (const rule of trust.keys()) copies.addRule(user, rule)
-    yield
-  }
-}
-
-function* copyQueues(
-  queues: readonly Queue[],
-  copy: State,
-  ownerFor: (owner: Session) => Session,
-): Generator<undefined> {
-  for (const { id, name, durable, owner, creator, defaults, policies } of queues) {
-    const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator, defaults, policies })
-    copy.queues.set(name, queue)
-    copy.users.queues.add(creator, 1)
-    yield
-  }
-}
-
-function* copySettings(queues: readonly Queue[], copy: State): Generator<undefined> {
-  for (const { name, settings, bindings } of queues) {
-    const queue = copy.queues.get(name)!
-    changeSettings(copy, queue, settings)
-    for (const pattern of bindings) addTopicBinding(copy, queue, pattern)
-    yield
-  }
-}
-
-/** The session `anybody` has no user, so no permissions or quotas apply. */
-function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
-  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind, offload, usage } of [
-    ...state.streams.values(),
-  ]) {
-    const context = new ApplyContext(copy, ++copy.appliedIndex)
-    context.frame = 0
-    declareStream(context, anybody, {
-      stream: name,
-      retention: {},
-      partitions: partitions.length,
-      bind: [...bindings.keys()],
-      compacted: kind === 'compacted',
-    })
-    const stream = copy.streams.get(name)!
-    uncountStream(copy, stream)
-    Object.assign(stream, { creator, offload })
-    Object.assign(stream.usage, { reservesKeys: usage.reservesKeys, reservesBytes: usage.reservesBytes })
-    // A non-empty stream refuses to turn on key tracking. Use up one offset, so that the dry run's copy refuses too.
-    if (partitions[0]!.next + delayed > 0) stream.partitions[0]!.takeOffset()
-    if (maxKeys > 0) keepKeys(stream, maxKeys, maxBytes)
-    recountStream(copy, stream)
-    copy.users.queues.add(creator, 1)
-    yield
-  }
-  for (const { queue, stream } of state.groups.values()) {
-    const [ownQueue, ownStream] = [copy.queues.get(queue.name), copy.streams.get(stream.name)]
-    if (ownQueue !== undefined && ownStream !== undefined) addStreamGroup(copy, ownQueue, ownStream)
-  }
-}
-
-function* copyExchanges(state: State, { exchanges: copies, queues, streams }: State): Generator<undefined> {
-  const exchanges = [...state.exchanges]
-  for (const prefix of state.exchanges.virtualHosts) copies.addVirtualHost(prefix)
-  for (const [name, metadata] of state.exchanges.virtualHostMetadata) copies.virtualHostMetadata.set(name, metadata)
-  for (const each of exchanges) {
-    if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
-    copies.get(each.name)!.policies = each.policies
-    copies.setProtocol(copies.get(each.name)!, each.protocol, each.protocolBytes)
-  }
-  for (const { name, bindings } of exchanges) {
-    for (const binding of [...bindings]) {
-      const table = binding.to instanceof Exchange ? copies : binding.to instanceof Queue ? queues : streams
-      const to = binding.to instanceof AbsentQueue ? copies.absentQueue(binding.to.name) : table.get(binding.to.name)
-      if (to !== undefined) copies.bind({ ...binding, from: copies.get(name)!, to })
-      yield
-    }
   }
 }

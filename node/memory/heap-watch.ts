@@ -28,6 +28,8 @@ const EXHAUSTED = 0.8
  * state is freed afterwards.
  */
 const EXHAUSTED_BY_INSTALL = 0.88
+/** The fraction of even a full heap that may be expendable, so that an operator can still change or prune definitions. */
+const EXPENDABLE_MIN = 0.02
 /** The node warns when the process uses more than this fraction of its container's memory limit. */
 const CONTAINER_WARNING = 0.9
 
@@ -89,9 +91,17 @@ export interface HeapListener {
   onLevelChanged(): void
 }
 
+/** Memory that the node can give up at any time, such as the copies of dry runs. It never raises the memory alarm. */
+export interface Expendable {
+  readonly bytes: number
+  /** Gives up what exceeds `HeapWatch.expendableBytesMax`. Called after each measurement. */
+  shrink(): void
+}
+
 export class HeapWatch {
   readonly limitBytes: number
   readonly raisesAlarm: boolean
+  expendable: Expendable | undefined
   readonly #options: HeapWatchOptions
   #listener: HeapListener | undefined
   #stopObserving: (() => void) | undefined
@@ -143,6 +153,10 @@ export class HeapWatch {
 
   get liveBytes(): number {
     return this.#liveBytes
+  }
+
+  get expendableBytesMax(): number {
+    return Math.max(EXPENDABLE_MIN * this.limitBytes, WATERMARKS.critical * this.limitBytes - this.#liveBytes)
   }
 
   /**
@@ -213,7 +227,7 @@ export class HeapWatch {
     if (!this.raisesAlarm) return
     const next = { none: WATERMARKS.high, high: WATERMARKS.critical, critical: EXHAUSTED }[this.#level]
     const dueBytes = Math.max(next * this.limitBytes, this.#liveBytes + MARGIN * this.limitBytes)
-    if (this.#options.heap.usedBytes() > dueBytes) this.#collect()
+    if (this.#options.heap.usedBytes() - (this.expendable?.bytes ?? 0) > dueBytes) this.#collect()
   }
 
   #collect(): void {
@@ -230,12 +244,15 @@ export class HeapWatch {
 
   #measure(): void {
     const { clock, heap, logger } = this.#options
-    const liveBytes = this.#bytesInUse()
+    const [inUse, expendable] = [this.#bytesInUse(), this.expendable?.bytes ?? 0]
+    // The expendable bytes are an estimate. If it is too high, the rest of the heap must not seem to shrink.
+    const liveBytes = Math.max(inUse - expendable, Math.min(inUse, this.#liveBytes))
     const previous = this.#level
     // A sudden drop needs no hysteresis. Otherwise the temporary values of one script could leave the alarm on for good.
     const hasDropped = this.#liveBytes - liveBytes > MARGIN * this.limitBytes
     this.#liveBytes = liveBytes
     this.#level = levelOf(liveBytes / this.limitBytes, hasDropped ? 'none' : previous)
+    this.expendable?.shrink()
     this.#cancelRecheck?.()
     if (this.raisesAlarm && this.#level !== 'none')
       this.#cancelRecheck = clock.setTimer(Math.max(RECHECK_MS, RECHECK_PAUSES * this.#pauseMs), () => this.#collect())

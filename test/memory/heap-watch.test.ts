@@ -130,3 +130,16 @@ it('After a restart, garbage neither raises the former level nor causes a long p
   watch.resume('high')
   expect([watch.level, heap.asked]).toEqual(['high', ['soon']])
 })
+
+it('Expendable memory raises no alarm, and gets less room as the rest of the heap grows', () => {
+  const { heap, watch } = watching()
+  const rooms: number[] = []
+  heap.grow(0.3, { isFull: true })
+  watch.expendable = { bytes: 25 * MIB, shrink: () => void rooms.push(Math.round(watch.expendableBytesMax / MIB)) }
+  const levels = [0.5, 0.55, 0.63, 0.9].map((live) => {
+    heap.grow(live, { isFull: true })
+    return watch.level
+  })
+  expect(levels).toEqual(['none', 'none', 'none', 'critical'])
+  expect(rooms).toEqual([30, 30, 22, 2])
+})

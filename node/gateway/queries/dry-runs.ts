@@ -7,44 +7,54 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { DryRunResult, QueryRequest } from '../../../wire/frames/queries.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import type { DryRun, Machine } from '../../machine/index.ts'
+import type { Expendable, HeapWatch } from '../../memory/heap-watch.ts'
 import type { ClientSession } from '../client-session.ts'
 import type { Members } from './listings.ts'
 import { FOLLOWED } from './use.ts'
 
-/**
- * Limits the memory of all dry runs on a node, counted as the queues, bindings and users in their copies of the state,
- * plus the commands applied to them. Above the limit the oldest dry runs are evicted, those of admins last. A single
- * dry run is bounded only by the limits of the cluster.
- */
-const ROWS_MAX = 200_000
-/** The fixed amount that each dry run counts toward the memory limit `ROWS_MAX`, even if its state copy is empty. */
-const BASE_ROWS = 100
+const MIB = 1024 * 1024
+/** The memory of all dry runs on a node that does not measure its heap. */
+const BYTES_MAX = 512 * MIB
+/** What a dry run takes even if its copy is empty. */
+const BASE_BYTES = 64 * 1024
+/** What each step of the beginning takes, which copies a user or an exchange. */
+const STEP_BYTES = 1_500
+/** A dry run whose client sends nothing for this long is ended. */
+const IDLE_MS = 60_000
+
+type Heap = Pick<HeapWatch, 'expendable' | 'expendableBytesMax'>
 
 interface OpenRun {
-  /** The copy of the state to which the commands are applied. Undefined while the state is still being copied. */
+  /** Undefined while the dry run begins. */
   copy: DryRun | undefined
-  count: number
-  rows: number
+  /** The number of applied commands. Undefined while a query is being answered. */
+  count: number | undefined
+  bytes: number
+  cancelTimer: () => void
+  /** Why the node has ended the dry run. */
+  failure?: MeshError
 }
 
-export class DryRuns {
+export class DryRuns implements Expendable {
+  /** An estimate of the heap that all dry runs take. */
+  bytes = 0
   readonly #clock: Clock
+  readonly #heap: Heap | undefined
   readonly #open = new Map<ClientSession, OpenRun>()
   /** The sessions that already have a listener which ends their dry run when the socket closes. */
   readonly #watched = new WeakSet<ClientSession>()
-  readonly #rowsMax: number
-  #rows = 0
 
-  constructor(clock: Clock, rowsMax = ROWS_MAX) {
+  constructor(clock: Clock, heap?: Heap) {
     this.#clock = clock
-    this.#rowsMax = rowsMax
+    this.#heap = heap
+    if (heap !== undefined) heap.expendable = this
   }
 
   /**
    * Answers one query of a dry run, which tries commands on a copy of the state. A query with `commands` applies them,
    * and the first rejected command ends the dry run. A query without `commands` ends the session's dry run. If it has
    * no `offset` either, it also begins a new dry run. Rejects with Overloaded if the dry run was evicted to make room
-   * for others.
+   * for others, and with LimitExceeded if it does not fit into the heap alone.
    */
   async answer(
     session: ClientSession,
@@ -54,67 +64,92 @@ export class DryRuns {
   ): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
-      const ended = this.#open.get(session)?.copy
+      const open = this.#open.get(session)
       this.#end(session)
       if (offset === undefined) await this.#begin(session, machine)
-      else if (ended !== undefined) await checkPruned(ended, members)
+      // An offset above 0 asks for the last checks, which must not pass only because the dry run is gone.
+      else if (offset > 0 && open?.count !== offset) throw displaced()
+      else if (offset > 0) await checkPruned(open!.copy!, members)
       const { identity, proof = '' } = session.user
       const rules =
         identity && machine.users.trusting(identity).flatMap((each) => (each.user === user ? each.rule : []))
       return { user, ...(session.may('admin') && { logins: rules ?? [proof] }) }
     }
     const run = this.#open.get(session)
-    if (run?.copy === undefined || run.count !== offset) throw displaced()
-    const slice = new TimeSlice(this.#clock)
-    for (const [position, command] of commands.entries()) {
-      if (slice.isOver) await this.#pause(slice, session, run)
-      this.#grow(session, run, 1)
-      const refusal = run.copy.apply(command)
-      run.count++
-      if (refusal === undefined) continue
+    if (run?.copy === undefined || run.count === undefined || run.count !== offset) throw displaced()
+    const refused = await this.#advance(session, run, applyAll(run.copy, commands), offset + commands.length)
+    if (refused !== undefined) this.#end(session)
+    return { user, ...(refused && { refused }) }
+  }
+
+  /** Ends the oldest dry runs, those of admins last, until the others fit into the heap. */
+  shrink(): void {
+    const bytesMax = this.#heap?.expendableBytesMax ?? BYTES_MAX
+    while (this.bytes > bytesMax) {
+      const oldestFirst = [...this.#open.keys()]
+      const session = oldestFirst.find((each) => !each.may('admin')) ?? oldestFirst[0]!
+      const run = this.#open.get(session)!
+      if (run.bytes > bytesMax) run.failure = tooLarge(bytesMax)
       this.#end(session)
-      return { user, refused: { position, code: refusal.code, message: refusal.message } }
     }
-    return { user }
   }
 
   async #begin(session: ClientSession, machine: Machine): Promise<void> {
     const copying = machine.dryRun(session.attachment.session)
     if (copying === undefined || !session.socket.open) throw new MeshError('SessionLost', 'the session has ended')
-    const run: OpenRun = { copy: undefined, count: 0, rows: 0 }
+    const run: OpenRun = { copy: undefined, count: undefined, bytes: 0, cancelTimer() {} }
     this.#open.set(session, run)
     if (!this.#watched.has(session)) session.socket.onClose(() => this.#end(session))
     this.#watched.add(session)
-    this.#grow(session, run, BASE_ROWS)
-    const slice = new TimeSlice(this.#clock)
-    while (run.copy === undefined) {
-      if (slice.isOver) await this.#pause(slice, session, run)
-      this.#grow(session, run, 1)
-      run.copy = copying.next().value
-    }
+    run.copy = await this.#advance(session, run, copying, 0)
   }
 
-  /** Evicts dry runs while their total is above the memory limit. Throws Overloaded if this dry run is evicted. */
-  #grow(session: ClientSession, run: OpenRun, rows: number): void {
-    run.rows += rows
-    this.#rows += rows
-    while (this.#rows > this.#rowsMax && this.#open.size > 1) {
-      const oldestFirst = [...this.#open.keys()]
-      this.#end(oldestFirst.find((each) => !each.may('admin')) ?? oldestFirst[0]!)
+  /** Runs the steps in time slices, and checks the memory after each. Then `count` commands have been applied. */
+  async #advance<T>(session: ClientSession, run: OpenRun, steps: Generator<undefined, T>, count: number): Promise<T> {
+    run.cancelTimer()
+    run.count = undefined
+    const slice = new TimeSlice(this.#clock)
+    while (this.#open.get(session) === run) {
+      const step = steps.next()
+      const bytes = run.copy ? BASE_BYTES + run.copy.bytes : Math.max(BASE_BYTES, run.bytes + STEP_BYTES)
+      this.bytes += bytes - run.bytes
+      run.bytes = bytes
+      this.shrink()
+      if (step.done && this.#open.get(session) === run) {
+        run.count = count
+        run.cancelTimer = this.#clock.setTimer(IDLE_MS, () => this.#end(session))
+        return step.value
+      }
+      if (!slice.isOver) continue
+      await nextTurn(this.#clock)
+      slice.begin()
     }
-    if (this.#open.get(session) !== run) throw displaced()
+    throw run.failure ?? displaced()
   }
 
   #end(session: ClientSession): void {
-    this.#rows -= this.#open.get(session)?.rows ?? 0
+    const run = this.#open.get(session)
+    run?.cancelTimer()
+    this.bytes -= run?.bytes ?? 0
     this.#open.delete(session)
   }
+}
 
-  async #pause(slice: TimeSlice, session: ClientSession, run: OpenRun): Promise<void> {
-    await nextTurn(this.#clock)
-    if (this.#open.get(session) !== run) throw displaced()
-    slice.begin()
+function* applyAll(copy: DryRun, commands: readonly Uint8Array[]): Generator<undefined, DryRunResult['refused']> {
+  for (const [position, command] of commands.entries()) {
+    const rejection = yield* copy.apply(command)
+    if (rejection !== undefined) return { position, code: rejection.code, message: rejection.message }
+    yield
   }
+  return undefined
+}
+
+function tooLarge(bytesMax: number): MeshError {
+  const cause = `checking these changes needs more than the ${Math.round(bytesMax / MIB)} MiB that this node's heap can spare`
+  return new MeshError(
+    'LimitExceeded',
+    `nothing was imported: ${cause}. Import them in parts, or give the nodes a larger heap`,
+  )
 }
 
 /** Rejects if an object that the dry run has pruned is in use in a way that its commands could not tell. */

@@ -83,7 +83,7 @@ export class Queries implements QueryHandler {
       groups: new GroupQueries(source, listings.progress),
       jobReads: new JobReads(machine, bodies, clock),
       jobWaits: this.jobs,
-      dryRuns: new DryRuns(clock),
+      dryRuns: new DryRuns(clock, node.heap),
       wallNow: () => replica.wallNow(),
     }
   }

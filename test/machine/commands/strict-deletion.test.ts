@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import { encode } from '../../../wire/values/msgpack.ts'
+import { dryRunOf } from '../support/dry-run.ts'
 import { codeOf, World } from '../support/world.ts'
 
 type Client = ReturnType<World['open']>
@@ -18,10 +18,8 @@ function scene(version = MACHINE_VERSION) {
   client.queue('q', 'to.q')
   client.control({ type: 'declareStream', stream: 's', retention: {}, bind: ['to.s'] })
   const dryRun = (...commands: ControlCommand[]) => {
-    const copying = world.machine.dryRun(client.session)!
-    let run = copying.next().value
-    while (run === undefined) run = copying.next().value
-    return commands.map((command) => run.apply(encode(command))?.message)
+    const { apply } = dryRunOf(world, client)
+    return commands.map((command) => apply(command)?.message)
   }
   return { world, client, dryRun }
 }

@@ -137,7 +137,7 @@ export const clusterQueries = {
     // A dry run makes the node copy its state, so only a user who may declare something may start one. The dry run
     // itself checks the permission for each of its commands (node/machine/dry-run.ts).
     permission: (_, { session }) => {
-      if (!session.may('see')) session.require('manage')
+      if (!session.may('see') && !session.may('admin')) session.require('manage')
     },
     isCheckedOnce: true,
     audit: { action: 'importDefinitions', subject: 'cluster', denials: 'all' },

@@ -113,6 +113,7 @@ export interface BackupProvider {
 
 export interface QueriesNode {
   readonly report: StatusReport
+  readonly heap?: ConstructorParameters<typeof DryRuns>[1]
   readonly backups: BackupProvider
   readonly members: Members
   readonly segments: { readonly reader: SegmentReader }

@@ -68,8 +68,13 @@ export function forwardingOf(state: State, source: Source) {
  * Returns the queues whose dead letters, and the exchanges whose unroutable messages, can reach the target. If that
  * depends on a message's own keys or headers, every binding counts.
  */
-export function sourcesOf(state: State, target: Target, work: Work): Source[] {
-  const { exchanges, queues } = state
+export function sourcesOf(
+  state: State,
+  target: Target,
+  work: Work,
+  candidates: readonly Source[] = [...state.queues.values(), ...state.exchanges],
+): Source[] {
+  const { exchanges } = state
   // The set is a worklist: the loop also visits the exchanges that it adds.
   const upstream = new Set<Target | undefined>([target])
   if (!(target instanceof Exchange) && target.bindings.size > 0) upstream.add(exchanges.get(TOPICS_EXCHANGE))
@@ -94,8 +99,8 @@ export function sourcesOf(state: State, target: Target, work: Work): Source[] {
     if (typeof to !== 'object' || 'drop' in to) return false
     return 'topic' in to ? reaches(TOPICS_EXCHANGE, to.topic) : reaches(to.exchange, to.key)
   }
-  work.workUnits += queues.size + exchanges.size
-  return [...queues.values(), ...exchanges].filter(leadsThere)
+  work.workUnits += candidates.length
+  return candidates.filter(leadsThere)
 }
 
 function titleOf(object: Target): string {
