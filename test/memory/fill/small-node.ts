@@ -31,11 +31,11 @@ export class SmallNode {
     this.ports = ports
   }
 
-  static async start(heapMib: number): Promise<SmallNode> {
+  static async start(heapMib: number, more: object = {}): Promise<SmallNode> {
     const free = await freePorts(ADAPTERS.length)
     const ports = Object.fromEntries(ADAPTERS.map((name, i) => [name, free[i]!])) as SmallNode['ports']
     const options = Object.fromEntries(ADAPTERS.map((name) => [name, { listen: `127.0.0.1:${ports[name]}` }]))
-    const node = new SmallNode(await ProcessCluster.start({ ...options, heapMib }, 1), ports)
+    const node = new SmallNode(await ProcessCluster.start({ ...options, ...more, heapMib }, 1), ports)
     closeAfterTest({ close: () => node.#closeClients().then(() => node.#cluster.stop()) })
     node.client = await node.sdk()
     return node
