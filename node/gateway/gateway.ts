@@ -164,6 +164,9 @@ export class Gateway implements ClientEffects {
     })
     socket.fail = (error) => {
       const known = error instanceof MeshError
+      // A client that was connected before the upgrade keeps trying, and may report nothing.
+      if (known && error.code === 'UnsupportedVersion')
+        config.logger.warn('refused a client of an unsupported release', { from: socket.address, why: error.message })
       fault(socket, known ? error.code : 'Protocol', known ? error.message : String(error))
     }
     socket.receive = (frame) => {

@@ -71,14 +71,20 @@ export class Dialer {
     if (this.#stopped) return
     const { dial, handshakeTimeoutMs } = this.#options
     let connected = false
+    let refusal: string | undefined
     dial(this.#url, handshakeTimeoutMs, {
-      onOpen: (socket) => this.#handshake(socket, () => (connected = true)),
+      onOpen: (socket) =>
+        this.#handshake(
+          socket,
+          () => (connected = true),
+          (why) => (refusal = why),
+        ),
       onRefused: () => {
         if (!this.#stopped) this.#handlers.onRefused()
       },
       onClose: (why) => {
         if (connected) return
-        this.#logFailure(why)
+        this.#logFailure(refusal ?? why)
         this.#retry()
       },
     })
@@ -93,7 +99,7 @@ export class Dialer {
     logger.warn('cannot reach a member', { peer: this.#peer, url: this.#url, why: reason })
   }
 
-  #handshake(socket: PeerSocket, onConnected: () => void): void {
+  #handshake(socket: PeerSocket, onConnected: () => void, onRefusal: (why: string) => void): void {
     const { clock, handshakeTimeoutMs, logger, pingIntervalMs } = this.#options
     const handshake = new Dialing(this.#options, this.#peer)
     const cancelTimer = clock.setTimer(handshakeTimeoutMs, () => socket.terminate())
@@ -105,6 +111,7 @@ export class Dialer {
     }
     socket.fail = (error) => {
       logger.warn('peer handshake failed', { peer: this.#peer, error: String(error) })
+      onRefusal(String(error))
       abandon()
     }
     socket.receive = (challenge) => {

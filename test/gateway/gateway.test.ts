@@ -99,6 +99,7 @@ class Scene {
   readonly router: Router
   readonly gateway: Gateway
   readonly traffic = new Traffic()
+  readonly warnings: string[] = []
   isRegistered = true
   /** Frames that were sent to the leader and are not in the log yet. */
   sent: Uint8Array[] = []
@@ -134,7 +135,16 @@ class Scene {
       },
     }
     const boot = { node: 'n1', bootId: 1 }
-    const options = { access, config, clock: this.clock, wallNow: Date.now, boot, replica, traffic: this.traffic }
+    const logger = { ...config.logger, warn: (message: string) => void this.warnings.push(message) }
+    const options = {
+      access,
+      config: { ...config, logger },
+      clock: this.clock,
+      wallNow: Date.now,
+      boot,
+      replica,
+      traffic: this.traffic,
+    }
     const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
     const requests = { ...silentHandler, unseen: (items: readonly RequestedItem[]) => void this.unseen.push(...items) }
     this.gateway = new Gateway(
@@ -228,6 +238,7 @@ it.each([
   client.hello(hello)
   await scene.commit()
   expect(client.kinds).toEqual([isServed ? 'welcome' : 'fault'])
+  expect(scene.warnings).toEqual(isServed ? [] : ['refused a client of an unsupported release'])
   const refusal = { code: 'UnsupportedVersion', message: expect.stringContaining(`install meshmq ${PREVIOUS_RELEASE}`) }
   if (!isServed) expect(client.value(FrameKind.fault)).toEqual(refusal)
 })
