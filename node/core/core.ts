@@ -380,6 +380,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       membership: () => this.replica.membership,
       driver: this.replica.driver,
       identities: (id) => mesh.identities(id),
+      outdated: () => mesh.outdated(),
     })
   }
 

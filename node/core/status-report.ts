@@ -125,6 +125,9 @@ export class StatusReporter implements AdminSource, StatusReport {
     if (replica.membership !== undefined && replica.member === 'none') {
       return 'this node is no member of the cluster: it was removed, or not added yet'
     }
+    const outdated = this.#options.mesh.outdated()
+    if (outdated.length > 0)
+      return `these members are too old for this release, or held back too far: ${outdated.join(' ')}`
     if (replica.role.leader === undefined) return 'no leader is known'
     if (replica.registered && replica.hasOlderRules)
       return `the cluster has machine version ${replica.machine.version}: finalize its last upgrade with 'meshmq cluster upgrade'`

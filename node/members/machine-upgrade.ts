@@ -4,7 +4,7 @@
  * once, or pin the version (`machineVersionMax`).
  *
  * Data that is older than the previous release's is upgraded to that release's version at once, since nothing is served
- * under older rules. That needs only a majority: a node that would not follow is refused (peers/handshake.ts).
+ * under older rules. That needs only a majority, but waits while a member is running that could not follow.
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
@@ -53,7 +53,10 @@ export interface MachineUpgradeOptions {
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'established'>
     changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
+    transferLeadership(to: string): boolean
   }
+  /** The members that are running, but are refused because they are too old or held back too far. */
+  readonly outdated: () => readonly string[]
   /**
    * Returns the identities, including machine versions, that the node `id` sent in the handshakes of its open
    * connections.
@@ -98,7 +101,12 @@ export class MachineUpgrade implements VersionRegister {
 
   /** Raft rejects the change unless this node leads, and while another change is pending. So the caller repeats it. */
   raiseToMinimum(): void {
-    if (this.#end !== undefined && this.#options.inForce() < MACHINE_VERSION_MIN) this.#raise(MACHINE_VERSION_MIN)
+    const { driver, identities, inForce, known, outdated } = this.#options
+    if (this.#end === undefined || inForce() >= MACHINE_VERSION_MIN) return
+    if (outdated().length === 0) return this.#raise(MACHINE_VERSION_MIN)
+    // A node of the previous release can still serve under the older rules.
+    const other = [...this.#members()].find((id) => identities(id).some(({ machine }) => machine.known < known))
+    if (other !== undefined) driver.transferLeadership(other)
   }
 
   /** The newest version that all of these members allow; undefined while one of them is unreachable. */

@@ -58,6 +58,8 @@ export interface HandshakeOptions {
    * detect that its data directory is an old copy.
    */
   readonly knownBootOf?: (node: string) => number | undefined
+  /** Called when a peer that knows the secret is refused, because it is too old or held back too far. */
+  readonly onOutdated?: (node: string) => void
 }
 
 /** The description of where a node runs (`place`) is cut to this length, so that it fits into a handshake frame. */
@@ -123,7 +125,7 @@ export class Acceptance {
     if (!isProof(received.proof, proof(secret, 'dialer', cluster, nonces, peer, self.node)))
       throw new Error(`${who} does not know the cluster secret`)
     checkCluster(self, peer)
-    checkMachine(self, peer)
+    checkMachine(this.#options, peer)
     const own = proof(secret, 'acceptor', cluster, nonces, self, peer.node)
     return { peer, reply: encode({ ...toWire(this.#options, self, peer.node), proof: own }) }
   }
@@ -163,7 +165,7 @@ export class Dialing {
       throw new Error(`${nameOf(peer.node)} does not know the cluster secret`)
     }
     checkCluster(self, peer)
-    checkMachine(self, peer)
+    checkMachine(this.#options, peer)
     return peer
   }
 }
@@ -201,8 +203,9 @@ function checkCluster(own: PeerIdentity, peer: PeerIdentity): void {
  * Also throws if either node's release does not support the machine version that is active on the other. Such a node
  * could not apply the log, so it is rejected before replication starts.
  */
-function checkMachine(own: PeerIdentity, peer: PeerIdentity): void {
+function checkMachine({ self: own, onOutdated }: HandshakeOptions, peer: PeerIdentity): void {
   const { known, allowed } = peer.machine
+  if (allowed < MACHINE_VERSION_MIN) onOutdated?.(peer.node)
   if (known < MACHINE_VERSION_MIN) {
     throw new Error(
       `to upgrade from a release before ${PREVIOUS_RELEASE}, stop all nodes, make a cold copy, and start all with ${RELEASE}: ` +

@@ -98,12 +98,17 @@ const FETCH_BUFFER_BYTES_MAX = 2 * 1024 * 1024
  */
 const DIAL_INS_MAX = 6
 
+/** A refused peer dials again within a second. So one that has not been refused for this long has stopped. */
+const OUTDATED_MS = 5_000
+
 export class Mesh implements Transport {
   readonly #options: MeshOptions
   /** The parts of the node that receive the mesh's messages. Set by `start`, before any connection exists. */
   #node!: MeshNode
   readonly #peers = new Map<string, Peer>()
   readonly #listener: Listener
+  /** When each member was last refused because of its release, monotonic milliseconds. */
+  readonly #outdatedAtMs = new Map<string, number>()
   #isStopped = false
 
   constructor(given: MeshOptions) {
@@ -111,6 +116,7 @@ export class Mesh implements Transport {
       ...given,
       knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node),
       excusesSilence: () => this.#node.replica.driver.excusesSilence,
+      onOutdated: (node: string) => void (given.peers.has(node) && this.#outdatedAtMs.set(node, given.clock.now())),
     }
     this.#options = options
     this.#listener = new Listener(options, (connection) => this.#onConnection(connection, 'accepted'))
@@ -186,6 +192,12 @@ export class Mesh implements Transport {
   #connections(peer: string): PeerConnection[] {
     const { dialed, accepted } = this.#peers.get(peer) ?? {}
     return [dialed, accepted].filter((connection) => connection !== undefined)
+  }
+
+  /** The members that are running, but are refused because they are too old or held back too far. */
+  outdated(): string[] {
+    const sinceMs = this.#options.clock.now() - OUTDATED_MS
+    return [...this.#outdatedAtMs].filter(([id, atMs]) => atMs > sinceMs && !this.connected(id)).map(([id]) => id)
   }
 
   down(peer: string): boolean {

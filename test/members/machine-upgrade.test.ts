@@ -9,6 +9,8 @@ import { HandClock } from '../checkpointing/support.ts'
 class Cluster {
   readonly clock = new HandClock()
   readonly changes: MembershipChange[] = []
+  readonly transfers: string[] = []
+  outdated: string[] = []
   role: 'leader' | 'follower' = 'leader'
   inForce = MIN
   /** The versions that each linked member has reported. */
@@ -32,7 +34,9 @@ class Cluster {
         votersOutgoing: [],
         learners: [],
       }),
+      outdated: () => this.outdated,
       driver: {
+        transferLeadership: (to) => this.transfers.push(to) > 0,
         status: () => ({ role: this.role, established: true }),
         changeMembership: (change) => {
           this.changes.push(change)
@@ -73,6 +77,16 @@ describe('the leader', () => {
     cluster.linked.delete('n3')
     for (let i = 0; i < 2; i++) cluster.upgrade.raiseToMinimum()
     expect(cluster.changes).toEqual([{ type: 'raise', machineVersion: MIN }])
+  })
+
+  it.each([
+    { n2: MIN + 2, transfers: [] },
+    { n2: MIN, transfers: ['n2'] },
+  ])('raises nothing while a refused member runs, and lets the previous release lead: %j', ({ n2, transfers }) => {
+    const cluster = Object.assign(new Cluster(), { inForce: MIN - 1, outdated: ['n3'] })
+    cluster.linked.set('n2', n2).delete('n3')
+    cluster.upgrade.raiseToMinimum()
+    expect([cluster.changes, cluster.transfers]).toEqual([[], transfers])
   })
 
   it('begins the hour again after a member could not be reached, since it may have an older release now', () => {

@@ -10,6 +10,7 @@ import { Mesh } from '../../node/peers/mesh.ts'
 import { PeerClocks } from '../../node/peers/peer-clocks.ts'
 import { dialPeer } from '../../node/peers/peer-sockets.ts'
 import type { MeshNode } from '../../node/peers/ports.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { eventually } from '../support/eventually.ts'
 import { type OpenListeners, openListeners } from '../support/listeners.ts'
 import { machine } from '../support/machine-versions.ts'
@@ -147,6 +148,16 @@ it('a node knows what the clocks of its peers show', async () => {
   expect(Math.abs(ahead - yearMs)).toBeLessThan(60_000)
   await eventually(() => other.mesh.clockOffset('n1'))
   expect(Math.abs(shownBy(other.mesh, 'n1')!)).toBeLessThan(60_000)
+})
+
+it('a node knows that a member runs an older release, until that member has stopped', async () => {
+  const [one, two] = (await freePorts(2)) as [number, number]
+  const older = { known: MACHINE_VERSION_MIN - 1, allowed: MACHINE_VERSION_MIN - 1, inForce: 3 }
+  const node = new Station({ node: 'n1', machine: { ...machine, inForce: 3 } }, one, { n2: two })
+  const old = new Station({ node: 'n2', machine: older }, two, { n1: one })
+  await eventually(() => node.mesh.outdated().join() === 'n2')
+  old.stop()
+  await eventually(() => node.mesh.outdated().length === 0)
 })
 
 describe('a node that two processes with one id dial', () => {
