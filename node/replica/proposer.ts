@@ -5,7 +5,7 @@
  *
  * The leader also drives machine time. Once a new leader has applied its no-op entry, machine time continues from its
  * last value and follows the leader's monotonic clock. So neither an outage nor a jump of the wall clock expires a
- * session. TTLs do count an outage, so the leader also reports the voters' clocks (node/machine/delivery/downtime.ts).
+ * session. TTLs do count an outage, so the leader also reports the voters' clocks (node/machine/lifecycle/downtime.ts).
  *
  * When leadership ends, the proposer drops its frames. The routers send these frames again (router.ts).
  */

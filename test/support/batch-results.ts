@@ -1,6 +1,7 @@
+/** Reads the results of a batch in which a message fails. */
 import { BatchError, type BatchResult } from '../../client/index.ts'
 
-/** Resolves with the results of a batch that must reject, because a message fails. */
+/** Rejects if the batch resolves. */
 export function failedBatch(batch: Promise<unknown>): Promise<readonly BatchResult[]> {
   return batch.then(
     () => Promise.reject(new Error('the batch has resolved')),

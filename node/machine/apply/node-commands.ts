@@ -13,10 +13,10 @@ import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
 import { isRange } from '../base/ranges.ts'
 import { isDelay, isName } from '../commands/result.ts'
-import { clocksRead } from '../delivery/downtime.ts'
 import { recordScan } from '../delivery/unmatched.ts'
 import { type Fields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
+import { clocksRead } from '../lifecycle/downtime.ts'
 import { setMemoryLevel } from '../lifecycle/memory-alarm.ts'
 import {
   type AttachRejection,

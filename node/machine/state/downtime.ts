@@ -1,7 +1,7 @@
 /**
  * The time in which the cluster had no leader. Machine time stands still then, but TTLs must not. So expiry times are
  * stored on clocks that are ahead of machine time by the downtime, and an outage rewrites no key and no message.
- * delivery/downtime.ts has the rules.
+ * lifecycle/downtime.ts has the rules.
  */
 
 export class Downtime {

@@ -2,7 +2,7 @@
 import { SNS } from '@aws-sdk/client-sns'
 import { expect, it } from 'vitest'
 import type { Call } from '../../../node/adapters/sqs/operation.ts'
-import { safeguardProblem } from '../../../node/adapters/sqs/safeguards.ts'
+import { safeguardProblem } from '../../../node/adapters/sqs/queues/safeguards.ts'
 import { endpointOf, errorOf, newName, newQueue, settingsFor, sqsAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster()

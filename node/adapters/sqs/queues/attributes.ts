@@ -3,9 +3,9 @@ import { defaults } from '../../../../wire/limits.ts'
 import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
-import { isFalseEncryption, safeguardProblem } from '../safeguards.ts'
 import { isFifo, type NamedQueue, queueArn } from './names.ts'
 import { checkAllowPolicy, isPolicyOf, redriveChanges, redrivePolicyOf } from './redrive-policy.ts'
+import { isFalseEncryption, safeguardProblem } from './safeguards.ts'
 import { type Stored, storedValue } from './stored.ts'
 
 export const MESSAGE_BYTES_MAX = 1024 * 1024

@@ -5,9 +5,9 @@ import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { list, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { ACCOUNT, type Call, operation, pageOf, required } from '../operation.ts'
 import { isFifo } from '../queues/names.ts'
+import { isFalseEncryption } from '../queues/safeguards.ts'
 import type { Stored } from '../queues/stored.ts'
 import { addTags, removeTags, tagsOf } from '../queues/tags.ts'
-import { isFalseEncryption } from '../safeguards.ts'
 import { exchangeNameOf } from '../subscription-identity.ts'
 import {
   type AttributeTable,

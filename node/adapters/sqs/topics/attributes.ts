@@ -3,8 +3,8 @@ import { invalidParameter, quoted } from '../codec/errors.ts'
 import { map, text } from '../codec/shapes.ts'
 import type { Call } from '../operation.ts'
 import { type Attribute, json, MESSAGE_BYTES_MAX, number, oneOf } from '../queues/attributes.ts'
+import { safeguardProblem } from '../queues/safeguards.ts'
 import type { Stored } from '../queues/stored.ts'
-import { safeguardProblem } from '../safeguards.ts'
 import type { Topic } from './topic.ts'
 
 const DEFAULT_MESSAGE_BYTES = 256 * 1024

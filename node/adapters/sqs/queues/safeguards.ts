@@ -2,8 +2,8 @@
  * Checks the attributes of queues and topics that promise a protection: a policy's denials, and encryption. meshmq
  * evaluates no policy and encrypts nothing, so it accepts such an attribute only if the promise holds for another reason.
  */
-import { isObject, parseJson } from '../../../wire/guards.ts'
-import type { Call } from './operation.ts'
+import { isObject, parseJson } from '../../../../wire/guards.ts'
+import type { Call } from '../operation.ts'
 
 /** Whether the attribute says that messages are encrypted on disk, although the operator has not stated that. */
 export function isFalseEncryption({ host }: Call, name: string, value: string | number | undefined): boolean {

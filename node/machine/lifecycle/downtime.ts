@@ -7,10 +7,10 @@
  */
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
+import { watchExpiry } from '../delivery/dispatch.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
-import { watchExpiry } from './dispatch.ts'
 
 export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNewLeader }: Fields): void {
   if (!state.rules.countsDowntime || !isTime(earliestMs) || !isTime(latestMs) || latestMs < earliestMs) return
