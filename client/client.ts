@@ -330,6 +330,22 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * Stops the runs of a schedule until `resumeSchedule`. Setting it again does not end the pause, and `runSchedule`
+   * still works. Rejects with `NotFound` if there is no such schedule.
+   */
+  async pauseSchedule(id: string, options?: CallOptions): Promise<void> {
+    await this.#schedules.setPaused(id, true, rejectUnknown('pauseSchedule', options))
+  }
+
+  /**
+   * Ends the pause of a schedule, without the runs that fell due meanwhile. If its owner was removed, your user becomes
+   * the owner, which needs the permission `manage`, and the schedule's `missed` applies to those runs.
+   */
+  async resumeSchedule(id: string, options?: CallOptions): Promise<void> {
+    await this.#schedules.setPaused(id, false, rejectUnknown('resumeSchedule', options))
+  }
+
+  /**
    * Finds a message by its id: the id of a publish, or `message.id` of a consumer. Returns the queues that have the
    * message and its state in each, or what is known of a message that no queue has. For a message that is gone this may
    * take a while, since the cluster then scans everything that it has stored since the publisher connected.

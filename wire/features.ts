@@ -8,4 +8,5 @@ export const featureVersions = {
   sharedUse: 10,
   /** Leaders report the voters' clocks, so that TTLs count outages. */
   downtime: 10,
+  pausedSchedules: 10,
 } as const satisfies Record<string, number>

@@ -346,6 +346,8 @@ export const outcomeFlow = {
 
 /** Defaults that the SDK sends explicitly, so that the machine never reads a local setting. */
 export const defaults = {
+  /** How long the default dead-letter queue keeps messages that a TTL or a length limit has removed: two weeks. */
+  deadLetterTtlMs: 14 * 24 * 60 * 60 * 1000,
   visibilityTimeoutMs: 30_000,
   sessionLeaseMs: 60_000,
   detachGraceMs: 1_000,

@@ -26,6 +26,7 @@ import {
   readCluster,
   streamCommandOf,
 } from './definitions.ts'
+import { namesStrategy, withoutUnchosen } from './unchosen-settings.ts'
 import { preventLockout } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
@@ -104,16 +105,18 @@ async function prepare(
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined
     throw error
   }
-  const cluster = isExact || onPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
+  const readsCluster = isExact || onPlan || namesStrategy(given)
+  const cluster = readsCluster ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
   const begun = await dryRunQuery({ consistent: true }).catch(optionalUnless(isDryRun || isExact))
-  const plan = cluster && planImport(given, cluster, prune, begun ?? { user: '' })
+  const wanted = withoutUnchosen(given, cluster?.definitions)
+  const plan = cluster && planImport(wanted, cluster, prune, begun ?? { user: '' })
   if (plan !== undefined) {
     const { changes, problems, warnings } = plan
     if (isExact && problems.length > 0)
       throw new MeshError('Precondition', `nothing was imported: ${problems.join('; ')}`)
     onPlan?.({ changes, warnings: [...problems, ...warnings] })
   }
-  const definitions = isExact ? plan!.definitions : given
+  const definitions = isExact ? plan!.definitions : wanted
   // Raise limits before the other commands of the import, and lower limits after them, so that no limit rejects a
   // command needlessly.
   const setup = [...limitParts(definitions, true), ...setupParts(definitions), ...limitParts(definitions, false)]

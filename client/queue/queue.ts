@@ -509,7 +509,7 @@ export class Queue<
     const signal = rejectUnknown('bind', options)
     checkPattern(pattern)
     if (signal?.aborted) throw aborted(signal, 'not-applied')
-    const send = () => this.#command({ type: 'bind', queue: this.name, pattern }, signal)
+    const send = () => this.#command({ type: 'bind', queue: this.name, pattern, mergesDefaults: true }, signal)
     await this.#session.ownBindings.add(this.name, pattern, send)
   }
 

@@ -89,6 +89,8 @@ export interface Schedule {
   readonly runs: number
   /** The number of runs whose message reached no queue or stream. */
   readonly skipped: number
+  /** True after `pauseSchedule`, and after the schedule's owner was removed. It then has no `dueAt`. */
+  readonly paused?: boolean
   /** Why the schedule does not publish as it should. Undefined if all is well. */
   readonly problem?: { readonly kind: ScheduleProblemKind; readonly message: string }
   /** The schedule's message. Only `client.getSchedule` returns it, and only to the schedule's owner or an admin. */

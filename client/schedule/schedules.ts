@@ -1,4 +1,5 @@
 /** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
+import { featureVersions } from '../../wire/features.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { scheduleIdProblem } from '../../wire/model/schedule.ts'
@@ -37,6 +38,23 @@ export class Schedules {
   async run(id: string, signal: Signal): Promise<PubAck> {
     const { session, sequence } = await this.#command('runSchedule', id, signal)
     return { id: `${this.#session.settles.idPrefix}${session}-${sequence}` }
+  }
+
+  async setPaused(id: string, isPaused: boolean, signal: Signal): Promise<void> {
+    checkId(id)
+    const { machineVersion, publisher } = this.#session
+    const leftMs = await machineVersion.until(
+      featureVersions.pausedSchedules,
+      'pauses of schedules',
+      this.#timeoutMs,
+      signal,
+    )
+    await publisher.command(
+      { type: isPaused ? 'pauseSchedule' : 'resumeSchedule', schedule: id },
+      leftMs,
+      undefined,
+      signal,
+    )
   }
 
   async get(id: string, signal: Signal): Promise<Schedule | undefined> {

@@ -21,7 +21,7 @@ export function SchedulePage({ route }: PageProps) {
     <>
       <div class="title">
         <h1>{id}</h1>
-        <p class="buttons">{schedule && <ScheduleActions id={id} refresh={refresh} />}</p>
+        <p class="buttons">{schedule && <ScheduleActions schedule={schedule} refresh={refresh} />}</p>
       </div>
       <Failure error={error ?? (schedule?.problem && new Error(schedule.problem.message))} />
       {schedule === null && <Nothing>There is no such schedule.</Nothing>}
@@ -41,7 +41,9 @@ function Details({ schedule }: { readonly schedule: Schedule }) {
         <Detail label="Publishes to">
           <Destination schedule={schedule} />
         </Detail>
-        <Detail label="Next run">{dueAt === undefined ? 'never' : `${moment(dueAt)}, ${relative(dueAt)}`}</Detail>
+        <Detail label="Next run">
+          {dueAt === undefined ? (schedule.paused ? 'paused' : 'never') : `${moment(dueAt)}, ${relative(dueAt)}`}
+        </Detail>
         <Detail label="Last run">
           {lastRun && (
             <>

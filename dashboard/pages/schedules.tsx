@@ -15,6 +15,8 @@ import { useClient } from '../session.ts'
 const problemTexts: Readonly<Record<ScheduleProblemKind, string>> = {
   forbidden: 'its owner may not publish',
   unroutable: 'no queue gets its messages',
+  skipped: 'its last run was skipped',
+  orphaned: 'its owner was removed',
   full: 'its destination is full',
   never: 'never due again',
   clock: 'the clock was set back',
@@ -64,15 +66,13 @@ export function Schedules({ route }: PageProps) {
               <td class="name minor">
                 <Destination schedule={schedule} />
               </td>
-              <td class="number">
-                <Time at={dueAt} />
-              </td>
+              <td class="number">{schedule.paused ? 'paused' : <Time at={dueAt} />}</td>
               <td class="number minor">
                 <Time at={lastRun?.at} />
               </td>
               <td class="number minor">{count(runs)}</td>
               <td class="number minor">
-                <ScheduleActions id={id} refresh={refresh} />
+                <ScheduleActions schedule={schedule} refresh={refresh} />
               </td>
             </tr>
           )

@@ -1,5 +1,6 @@
-/** The actions that add, run and remove schedules. */
+/** The actions that add, run, pause, resume and remove schedules. */
 import { useState } from 'preact/hooks'
+import type { Schedule } from '../../client/browser.ts'
 import type { MissedPolicy } from '../../wire/model/schedule.ts'
 import { BodyFields, bodyIn, published } from '../messages/publish.tsx'
 import { Action } from '../parts/action.tsx'
@@ -99,7 +100,8 @@ function RuleFields() {
   )
 }
 
-export function ScheduleActions({ id, refresh }: { readonly id: string; readonly refresh: () => void }) {
+export function ScheduleActions({ schedule, refresh }: { readonly schedule: Schedule; readonly refresh: () => void }) {
+  const { id, paused, problem } = schedule
   const client = useClient()
   const may = useMay()
   const run = async () => {
@@ -107,6 +109,15 @@ export function ScheduleActions({ id, refresh }: { readonly id: string; readonly
     refresh()
     return published(ack)
   }
+  const toggle = async () => {
+    await (paused ? client.resumeSchedule(id) : client.pauseSchedule(id))
+    refresh()
+    return `The schedule ${id} is ${paused ? 'resumed' : 'paused'}.`
+  }
+  const aboutResuming =
+    problem?.kind === 'orphaned'
+      ? `You become the owner of ${id}, and it runs with your permissions.`
+      : `${id} runs again. The runs of the pause are not made up for.`
   const remove = async () => {
     await client.unschedule(id)
     if (location.hash === linkTo('schedules', id)) location.hash = linkTo('schedules')
@@ -117,6 +128,11 @@ export function ScheduleActions({ id, refresh }: { readonly id: string; readonly
   return (
     <>
       <Action label="Run now" question={`Publishes the message of ${id} once. Its next due time stays.`} run={run} />
+      <Action
+        label={paused ? 'Resume' : 'Pause'}
+        question={paused ? aboutResuming : `${id} does not run until it is resumed.`}
+        run={toggle}
+      />
       <Action
         label="Remove"
         isDangerous

@@ -78,7 +78,7 @@ export type { PlannedRange, ReadPlan, SealedRange } from './queries/streams/stre
 export type { Attachment, Effect, Rewrite, Seal } from './state/effect.ts'
 export type { Totals } from './state/objects/totals.ts'
 export { type JobId, jobKey } from './state/results.ts'
-export { destinationOf, type Schedule } from './state/schedules.ts'
+export { destinationOf, isHalted, type Schedule } from './state/schedules.ts'
 export type { Listener } from './state/state.ts'
 export type { BucketIdentity } from './stream/bucket.ts'
 export { matchesAny } from './stream/cursor.ts'

@@ -27,6 +27,7 @@ import { recordExistingDefaults } from './commands/defaults.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
 import { refillGroups } from './delivery/groups.ts'
+import { removeDefaultTtl } from './delivery/kept-dead-letters.ts'
 import { settleArrivals } from './delivery/overflow.ts'
 import { deadLetterSuperseded } from './delivery/superseded.ts'
 import { applyTtl } from './delivery/ttl.ts'
@@ -193,6 +194,7 @@ export class Machine {
     state.machineVersion = version
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
+    if (state.rules.keepsFailedMessages && !previous.keepsFailedMessages) removeDefaultTtl(state)
     if (state.rules.cleansSegments && !previous.cleansSegments) beginMigration(state)
     if (state.rules.hasClaims && !previous.hasClaims) state.bucket.borrowLostObjects()
     if (state.rules.checksEveryPath && !previous.checksEveryPath) {

@@ -8,7 +8,7 @@ import { fromBase64 } from '../../wire/model/schedule.ts'
 import type { NodeClock } from '../base/clock.ts'
 import { TimeSlice } from '../base/time-slice.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
-import { destinationOf, encodeFireFrame, type Machine, type Schedule } from '../machine/index.ts'
+import { destinationOf, encodeFireFrame, isHalted, type Machine, type Schedule } from '../machine/index.ts'
 import { Calendar, MISSED_AFTER_MS } from './calendar.ts'
 import { TimerWatch } from './timer-watch.ts'
 
@@ -105,6 +105,7 @@ export class ScheduleRunner {
     const nowMs = wallNow()
     let firstMs = Number.POSITIVE_INFINITY
     for (const schedule of machine.schedules.all()) {
+      if (isHalted(schedule)) continue
       const { isPlanned, dueMs, requested } = schedule
       if (isPlanned && dueMs > nowMs && requested === 0 && !isPlannedAhead(schedule, nowMs))
         firstMs = Math.min(firstMs, dueMs)

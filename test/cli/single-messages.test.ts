@@ -130,6 +130,11 @@ describe('meshmq schedule', () => {
     })
     expect((await mesh('schedule', 'ls', 'of*')).stdout).toMatch(/^SCHEDULE.*\noften +every 1h30m +topic ticks .*\n$/)
 
+    await mesh('schedule', 'pause', 'often')
+    expect((await mesh('schedule', 'ls', 'of*')).stdout).toMatch(/topic ticks +paused/)
+    await mesh('schedule', 'resume', 'often')
+    expect(await json('schedule', 'info', 'often')).not.toHaveProperty('paused')
+
     const { id } = await json('schedule', 'run', 'yearly')
     await eventually(async () => (await queue.get(id)) !== undefined, { what: 'the run is in its queue' })
     expect(await json('queue', 'peek', 'reports')).toMatchObject({

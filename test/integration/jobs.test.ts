@@ -145,4 +145,17 @@ it("A user reaches its own messages, dead letters and schedules, and no one else
   await ann.schedule('ann.daily', { everyMs: 100 }, { queue: 'ann.jobs' })
   await root.admin.setUser('ann', { rights: { queues: [], publish: [] } })
   await eventually(async () => (await root.getSchedule('ann.daily'))?.problem?.kind === 'forbidden')
+
+  await root.admin.removeUser('bob')
+  const orphan = { owner: '', paused: true, problem: { kind: 'orphaned', message: expect.stringContaining("'bob'") } }
+  expect(await root.getSchedule('bob.daily')).toMatchObject(orphan)
+  await root.admin.importDefinitions(await root.admin.exportDefinitions())
+  await root.admin.setUser('bob', { tokens: { main: tokenOf('new-bob') }, rights: { queues: ['bob.#'] } })
+  const newBob = await login('new-bob')
+  expect(await newBob.schedules()).toEqual([])
+  await expect(newBob.resumeSchedule('bob.daily')).rejects.toMatchObject({ code: 'Forbidden' })
+  await expect(root.runSchedule('bob.daily')).rejects.toMatchObject({ code: 'Precondition' })
+  await root.admin.setUser('bob', { rights: { queues: ['bob.#'], manage: true } })
+  await newBob.resumeSchedule('bob.daily')
+  expect(await newBob.getSchedule('bob.daily')).toMatchObject({ owner: 'bob', dueAt: expect.any(Date) })
 })

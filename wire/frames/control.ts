@@ -395,7 +395,20 @@ export type ControlCommand =
    * { session, sequence }, the id of that message, which one of the next log entries publishes.
    */
   | { readonly type: 'runSchedule'; readonly schedule: string }
-  | { readonly type: 'bind'; readonly queue: string; readonly pattern: string }
+  /** Stops the schedule's regular runs. Since machine version 10. */
+  | { readonly type: 'pauseSchedule'; readonly schedule: string }
+  /** Ends a pause. The session's user takes over a schedule whose owner was removed. Since machine version 10. */
+  | { readonly type: 'resumeSchedule'; readonly schedule: string }
+  /**
+   * With `mergesDefaults`, the queue loses the defaults of another protocol, as in a declaration. An import does not set
+   * it, since it also restores the bindings of AMQP's clients. Since machine version 10.
+   */
+  | {
+      readonly type: 'bind'
+      readonly queue: string
+      readonly pattern: string
+      readonly mergesDefaults?: boolean | undefined
+    }
   | { readonly type: 'unbind'; readonly queue: string; readonly pattern: string }
   /**
    * Creates the exchange. If it exists, the command has no effect with equal settings, and fails with different

@@ -137,6 +137,8 @@ const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as
 /** The bit mask of the attributes that decide a message's place in a queue. */
 export const ORDERING_BITS = (1 << indexes.key) | (1 << indexes.priority)
 
+export const DELAY_BIT = 1 << indexes.delayMs
+
 export class AttributeWriter {
   /**
    * The encoded values, indexed by attribute (in the order of `types`) and then by message. 0 means that the message

@@ -70,5 +70,13 @@ function wordsProblem(name: string, what: string, allowed: (part: string) => boo
 /** The queue that gets the dead letters of queues without the setting `deadLetter`. */
 export const DEAD_LETTERS = 'meshmq.dead-letters'
 
+/** The name, within a virtual host, of the queue in which the messages of delayed exchanges wait. */
+export const DELAY_QUEUE = 'meshmq.delayed'
+
+/** Whether this is the full name of the delay queue of `/`, or of a virtual host with any prefix. */
+export function isDelayQueue(name: string): boolean {
+  return name.endsWith(DELAY_QUEUE) && (name === DELAY_QUEUE || name.slice(name.indexOf('.') + 1) === DELAY_QUEUE)
+}
+
 /** The store that holds all strings and hashes of Redis. */
 export const VALUE_STORE = 'meshmq.keys'

@@ -111,7 +111,8 @@ export interface QueueSettings {
 /**
  * The alternatives to a dead-letter queue. `exchange`: dead letters are republished to it, with `key` or with their own
  * routing key; the exchange '' routes to the queue whose name is the key. `topic`: they are published on the topic.
- * Either way, a message that reaches no queue or stream is deleted. `drop`: all of them are deleted.
+ * Either way, a message that reaches no queue or stream goes to `meshmq.dead-letters`.
+ * `drop`: all of them are deleted.
  */
 export type DeadLetterRoute =
   | { readonly exchange: string; readonly key?: string | undefined }

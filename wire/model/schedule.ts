@@ -47,13 +47,24 @@ export interface ScheduleDefinition extends ScheduleRule {
  *
  * - `forbidden`: the owner may not publish to the destination, so runs are skipped.
  * - `unroutable`: no queue or stream gets the messages, so runs are skipped.
+ * - `skipped`: the last run was skipped for one of these two reasons, which no longer holds.
+ * - `orphaned`: the owner was removed. The schedule is paused until somebody resumes it, and so takes it over.
  * - `full`: a queue is full. The run stays due, and is tried once a second.
  * - `never`: the rule has no further due time.
  * - `clock`: the clock was set back, behind a due time that has had its run. No run is due before then.
  * - `unreadable`: the node cannot read the rule, for example since it does not know the time zone.
  * - `late`: a run is overdue for another reason, such as a full disk.
  */
-export type ScheduleProblemKind = 'forbidden' | 'unroutable' | 'full' | 'never' | 'clock' | 'unreadable' | 'late'
+export type ScheduleProblemKind =
+  | 'forbidden'
+  | 'unroutable'
+  | 'skipped'
+  | 'orphaned'
+  | 'full'
+  | 'never'
+  | 'clock'
+  | 'unreadable'
+  | 'late'
 
 export interface ScheduleProblem {
   readonly kind: ScheduleProblemKind
@@ -75,6 +86,8 @@ export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
   readonly session: number
   /** The number of runs whose message reached no queue or stream. */
   readonly skipped: number
+  /** Present while the schedule is paused, or has lost its owner. */
+  readonly paused?: true
   readonly problem?: ScheduleProblem
 }
 

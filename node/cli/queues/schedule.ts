@@ -58,6 +58,14 @@ export function addScheduleCommands(program: Command): void {
     const { id } = await withClient(options, (client) => client.runSchedule(name))
     await (options.json ? printJson({ id }) : printLine(`published ${id}`))
   })
+  const pause = withId('pause', 'stop the runs of a schedule until it is resumed')
+  addSessionOptions(pause.addHelpText('after', example('meshmq schedule pause nightly'))).action(
+    (id: string, options: SessionOptions) => withClient(options, (client) => client.pauseSchedule(id)),
+  )
+  const resume = withId('resume', 'end a pause, or take over a schedule whose owner was removed')
+  addSessionOptions(resume.addHelpText('after', example('meshmq schedule resume nightly'))).action(
+    (id: string, options: SessionOptions) => withClient(options, (client) => client.resumeSchedule(id)),
+  )
   schedule.addHelpText(
     'after',
     `
@@ -116,7 +124,9 @@ async function addSchedule(id: string, argument: string | undefined, options: Ad
   })
   if (schedule === undefined) throw notFound(id)
   if (options.json) return printJson(schedule)
-  await printLine(`${id}: ${describeRule(schedule)}, next run at ${schedule.dueAt?.toISOString() ?? 'no time'}`)
+  await printLine(
+    `${id}: ${describeRule(schedule)}, ${schedule.paused ? 'paused' : `next run at ${nextOf(schedule) ?? 'no time'}`}`,
+  )
   if (schedule.problem !== undefined) printNote(schedule.problem.message)
 }
 
@@ -132,15 +142,8 @@ async function listSchedules(pattern: string | undefined, options: ScheduleOptio
   if (options.json) return printJson(schedules)
   if (schedules.length === 0) return printLine('no schedules')
   const rows = schedules.map((schedule) => {
-    const { id, dueAt, runs, problem } = schedule
-    return [
-      id,
-      describeRule(schedule),
-      destinationOf(schedule),
-      dueAt?.toISOString() ?? '-',
-      runs,
-      problem?.message ?? '',
-    ]
+    const { id, runs, problem } = schedule
+    return [id, describeRule(schedule), destinationOf(schedule), nextOf(schedule) ?? '-', runs, problem?.message ?? '']
   })
   await printTable(['SCHEDULE', 'RULE', 'TO', 'NEXT', 'RUNS', 'PROBLEM'], rows, ['RULE', 'NEXT'])
 }
@@ -149,12 +152,12 @@ async function showSchedule(id: string, options: ScheduleOptions): Promise<void>
   const schedule = await withClient(options, (client) => client.getSchedule(id))
   if (schedule === undefined) throw notFound(id)
   if (options.json) return printJson(schedule)
-  const { missed, priority, ttlMs, owner, dueAt, lastRun, runs, skipped, problem, message } = schedule
+  const { missed, priority, ttlMs, owner, lastRun, runs, skipped, problem, message } = schedule
   const fields: [string, string | number | undefined][] = [
     ...Object.entries({ rule: describeRule(schedule), to: destinationOf(schedule), missed, priority }),
     ['ttl', ttlMs === undefined ? undefined : formatDuration(ttlMs)],
     ['owner', owner || undefined],
-    ['next', dueAt?.toISOString()],
+    ['next', nextOf(schedule)],
     ['last', lastRun && `${lastRun.at.toISOString()}, message ${lastRun.id}`],
     ...Object.entries({ runs, skipped, problem: problem?.message }),
     ...Object.entries(message?.headers ?? {}).map(([name, value]): [string, string] => {
@@ -164,6 +167,10 @@ async function showSchedule(id: string, options: ScheduleOptions): Promise<void>
   ]
   const rows = fields.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
   await printTable(['SCHEDULE', id], rows)
+}
+
+function nextOf({ paused, dueAt }: Schedule): string | undefined {
+  return paused ? 'paused' : dueAt?.toISOString()
 }
 
 function describeRule({ cron, timeZone = 'UTC', everyMs }: Schedule): string {

@@ -33,7 +33,8 @@ export function listSchedules(
 function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleInfo {
   const { id, owner, runs, skipped, lastDueMs, lastRunMs } = schedule
   const { message: _message, ...definition } = schedule.definition
-  const nextMs = nextOf(schedule)
+  const paused = schedule.isPaused || schedule.formerOwner !== ''
+  const nextMs = paused ? Number.POSITIVE_INFINITY : nextOf(schedule)
   const problem = problemOf(machine, schedule, nowMs)
   return {
     ...definition,
@@ -41,6 +42,7 @@ function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleIn
     session: id,
     runs,
     skipped,
+    ...(paused && { paused }),
     ...(Number.isFinite(nextMs) && { nextMs }),
     ...(runs > 0 && { last: { scheduledForMs: lastDueMs, atMs: lastRunMs } }),
     ...(problem && { problem }),

@@ -12,14 +12,14 @@ import { findFull } from '../delivery/overflow.ts'
 import { type Firing, readFireFrame } from '../entry/fire-frame.ts'
 import { routeOfSchedule } from '../routing/schedules.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { Schedule } from '../state/schedules.ts'
+import { isHalted, type Schedule } from '../state/schedules.ts'
 import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 
 export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
   const { schedules, usage } = context.state
   const firing = readFireFrame(bytes, view, at)
   const schedule = firing && schedules.withId(firing.id)
-  if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule)) return
+  if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule) || isHalted(schedule)) return
   const { published, isSkipped } = firing
   usage.quotaOwner = quotaOwnerOf(context.state, schedule.owner)
   const changed =
@@ -78,6 +78,7 @@ function run(
       : { dueMs: nextMs, fromMs: scheduledForMs, firedMs: scheduledForMs }),
     runs: schedule.runs + 1,
     skipped: schedule.skipped + Number('code' in routed),
+    isLastSkipped: 'code' in routed && state.rules.keepsSchedules,
     lastDueMs: scheduledForMs,
     lastRunMs: state.clockMs,
   }

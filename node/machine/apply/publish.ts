@@ -28,9 +28,11 @@ import {
   storeMax,
 } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, holderOf, remember, retainsId } from '../delivery/dedup.ts'
+import { delayedRoute } from '../delivery/delayed-exchanges.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
 import { applyFlow } from '../flows/apply.ts'
+import { createDelayQueue } from '../lifecycle/delay-queues.ts'
 import { applyPipeline, applyProduce } from '../protocols.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
@@ -94,6 +96,7 @@ export function applyPublish(
     }
     if (frame!.kind === FrameKind.batch) return applyProduce(context, session, to, frame!, from)
     if (frame!.kind === FrameKind.flow) return applyFlow(context, session, to, frame!, from)
+    if (from < frame!.count) createDelayQueue(context, frame!)
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)
@@ -248,8 +251,9 @@ function publishRange(
   const { state } = context
   const topic = frame.topic(frame.topicNumber(from))
   const attributes = frame.commonAttributesOf(from)
-  const routed = appendRoute(state, session, topicRoute, topic, attributes)
-  if ('code' in routed) return reject(context, session, to, from, rangeEnd, routed)
+  const appended = appendRoute(state, session, topicRoute, topic, attributes)
+  if ('code' in appended) return reject(context, session, to, from, rangeEnd, appended)
+  const routed = delayedRoute(state, appended, topic, attributes)
   // A message from a link may skip some of the queues and streams on its route. The skipped targets still count toward
   // the routing budget.
   if (routed !== topicRoute) context.routing -= Math.max(0, countOf(topicRoute) - countOf(routed))

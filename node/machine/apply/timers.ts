@@ -8,13 +8,14 @@
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
+import { isDelayQueue } from '../../../wire/model/names.ts'
 import { BACKFILL_STALL_MS, BACKFILL_WAIT_MS, TIMER_WORK_MAX } from '../base/constants.ts'
 import type { Timer, Timers } from '../base/timers.ts'
 import { expireCompacted } from '../delivery/compaction.ts'
 import { routeDeferred } from '../delivery/dead-letters.ts'
+import { endDelay } from '../delivery/delayed-exchanges.ts'
 import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
-import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { isBehind, scanWorkOf } from '../delivery/groups.ts'
 import { dropFrom, expireUntil, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
@@ -152,12 +153,13 @@ function releaseDelayed(context: ApplyContext, queue: Queue, most: number): numb
   while (work.room > 0 && backlog.returnsMs <= timeMs)
     endRetryDelay(context, queue, work.add(backlog.takeReturned(), 1))
   while (work.room > 0) {
-    // This entry has used up its budget for routing dead letters, so end the timer's run.
-    if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) work.atLeast(work.most)
+    // This entry has used up its budget for routing in timers, so end the timer's run.
+    const routes = backlog.unrouted > 0 || (isDelayQueue(queue.name) && state.rules.routesAfterDelay)
+    if (routes && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) work.atLeast(work.most)
     const range = work.room > 0 ? backlog.takePending(timeMs, work.room) : undefined
     if (range === undefined) break
     if (work.add(range).metadata?.isDead) routeDeferred(context, queue, range)
-    else enqueueDelayed(context, queue, range)
+    else context.deadLetterRouting -= endDelay(context, queue, range)
   }
   if (backlog.delayed === 0) state.timers.stop(queue.release)
   else state.timers.set(queue.release, backlog.dueMs)

@@ -14,6 +14,7 @@ import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, holderOf, retainsId } from '../delivery/dedup.ts'
+import { delayedRoute } from '../delivery/delayed-exchanges.ts'
 import { FanOutBuffer } from '../delivery/fan-out-buffer.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
@@ -153,7 +154,8 @@ export function validate(
     const found: Route | RoutingRejection = routes[number] ?? authorize?.(destination) ?? route(state, destination)
     routes[number] = found
     const attributes = frame.attributesOf(i)
-    const routed = 'code' in found ? found : appendRoute(state, session, found, destination, attributes)
+    const appended = 'code' in found ? found : appendRoute(state, session, found, destination, attributes)
+    const routed = 'code' in appended ? appended : delayedRoute(state, appended, destination, attributes)
     if ('code' in routed) {
       rejection = inFrame(frame, routed, i)
       cost += found.cost ?? 0

@@ -468,6 +468,15 @@ const firstVersions = {
   closesNewHosts: 10,
   /** The TTLs of keys, store values and messages count the time in which the cluster had no leader. */
   countsDowntime: 10,
+  /**
+   * A failed message is deleted only if somebody has chosen that. The default dead-letter queue has no TTL, and gets the
+   * dead letters without a route. The SDK inherits no deleting default of another protocol.
+   */
+  keepsFailedMessages: 10,
+  /** A delayed exchange routes a message to queues when its delay ends. */
+  routesAfterDelay: 10,
+  /** The schedules of a removed user wait for a new owner. A schedule records whether its last run was skipped. */
+  keepsSchedules: 10,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

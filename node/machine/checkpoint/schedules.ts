@@ -1,7 +1,7 @@
 /** The schedules in a checkpoint. An absent string is stored as an empty one, and an absent number as -1. */
 import { missedPolicies, scheduleDefinitionProblem } from '../../../wire/model/schedule.ts'
 import { storedDefinition } from '../state/schedules.ts'
-import { allOf, flag, oneOf, optional, real, text } from './columns.ts'
+import { allOf, flag, oneOf, optional, real, since, text } from './columns.ts'
 import { ensure } from './format/errors.ts'
 import { map } from './snapshot-steps.ts'
 import { type Sections, table } from './table.ts'
@@ -20,6 +20,9 @@ export const scheduleSections = {
       ...allOf(['lastDueMs', 'lastRunMs'], real),
       missed: oneOf(missedPolicies, 'policy for missed runs'),
       isPlanned: flag,
+      formerOwner: since(10, text, ''),
+      isPaused: since(10, flag, false),
+      isLastSkipped: since(10, flag, false),
     },
     rows: ({ state }) => map(state.schedules, (schedule) => ({ ...ABSENT, ...schedule.definition, ...schedule })),
     restore({ schedule, cron, timeZone, topic, queue, message, everyMs, priority, ttlMs, missed, ...row }, { state }) {

@@ -15,6 +15,7 @@ import {
 } from '../../../wire/model/protocol-defaults.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
+import { keepsForSdk } from '../delivery/kept-dead-letters.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
@@ -101,6 +102,15 @@ export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol
   changeSettings(context.state, queue, chosenSettings(queue))
   queue.defaults = undefined
   applySettings(context, queue)
+}
+
+/**
+ * Merges the defaults of a queue that the SDK leads messages to without declaring it: by a binding, by a schedule, or as
+ * dead letters. Does nothing unless the session has the permission `configure`.
+ */
+export function mergeOnUse(context: ApplyContext, session: Session, queue: Queue | undefined): void {
+  if (queue === undefined || !keepsForSdk(context.state, session.protocol)) return
+  if (may(context.state, session, 'configure', queue.name)) mergeQueueDefaults(context, queue, Protocol.sdk)
 }
 
 /**

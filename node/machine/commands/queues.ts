@@ -48,6 +48,7 @@ import {
   chosenSettings,
   isSecondProtocol,
   markChosen,
+  mergeOnUse,
   mergeQueueDefaults,
   readDefaults,
   recordDefaults,
@@ -181,6 +182,7 @@ export function configureQueue(
     )
   }
   releaseDeadLetterQueue(state, before)
+  if (typeof changes.deadLetter === 'string') mergeOnUse(context, session, state.queues.get(changes.deadLetter))
   if (state.rules.appliesSettingsByMatch) {
     applySettings(context, queue)
     return undefined
@@ -339,15 +341,17 @@ export const resume = onQueue(({ state }, queue) => {
   return undefined
 })
 
-export const addBinding = onQueue((context, queue, _session, fields) => {
+export const addBinding = onQueue((context, queue, session, fields) => {
   const { pattern } = fields
   if (queue.group !== undefined) return boundGroup(queue.name)
   if (typeof pattern !== 'string') return invalid('the pattern is not a string')
   const problem = patternProblem(pattern)
   if (problem !== undefined) return invalid(problem)
   const full = bind(context.state, queue, pattern)
-  if (full === undefined) endDeniedReads(context, queue)
-  return full === undefined ? undefined : limitExceeded(full)
+  if (full !== undefined) return limitExceeded(full)
+  endDeniedReads(context, queue)
+  if (fields.mergesDefaults === true) mergeOnUse(context, session, queue)
+  return undefined
 })
 
 export const removeBinding = onQueue((context, queue, _session, fields) => {

@@ -1,5 +1,6 @@
 /**
- * Commands that set, remove and run schedules. They check their own permissions, which depend on the schedule's owner.
+ * Commands that set, remove, run, pause and resume schedules. They check their own permissions, which depend on the
+ * schedule's owner.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -16,7 +17,10 @@ import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { bytesOf, type Schedule, type StoredDefinition, storedDefinition } from '../state/schedules.ts'
 import type { Session, State } from '../state/state.ts'
+import { mergeOnUse } from './defaults.ts'
 import { type CommandResult, invalid, limitExceeded, precondition } from './result.ts'
+
+const UNUSED = { runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0, isPaused: false, isLastSkipped: false }
 
 export function setSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
@@ -32,22 +36,28 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
   // Setting an identical schedule changes nothing. Every instance of a service may set it, each as a different user. So
   // the schedule keeps its owner, unless the command names another owner or the owner may no longer publish.
-  if (isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))) return undefined
+  // Whoever sets a schedule takes it over if its owner was removed, except for an import that still names that owner.
+  const isOrphan = isSame && known.formerOwner !== ''
+  const staysAsItIs = isOrphan
+    ? owner === known.formerOwner && state.users.get(owner) === undefined
+    : isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))
+  if (staysAsItIs) return undefined
   const isAdded = owner === session.user && known?.owner !== owner
   const growth = owner === session.user ? bytesOf({ definition }) - (isAdded ? 0 : bytesOf(known)) : 0
   const rejection =
-    denySchedule(state, session, known) ??
+    (isOrphan ? undefined : denySchedule(state, session, known)) ??
     queueRejection(state, definition) ??
     excessOf(state, definition, known) ??
     (isAdded ? quotaRejection(state, owner, 'schedules') : undefined) ??
     (growth > 0 ? quotaRejection(state, owner, 'scheduleBytes', growth) : undefined)
   if (rejection !== undefined) return rejection
   keepList(state, state.queues.get(definition.queue ?? ''))
+  mergeOnUse(context, session, state.queues.get(definition.queue ?? ''))
   const revision = context.generateId()
-  const counts = known ?? { id: revision, runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
+  const counts = known ?? { id: revision, ...UNUSED }
   const unplanned = { isPlanned: false, dueMs: state.clockMs, fromMs: state.clockMs, firedMs: 0 }
   const times = known !== undefined && isSameRule(known.definition, definition) ? known : unplanned
-  replace(context, { ...counts, ...times, revision, definition, owner })
+  replace(context, { ...counts, ...times, revision, definition, owner, formerOwner: '' })
   return undefined
 }
 
@@ -61,21 +71,67 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
   return { result: { count: Number(known !== undefined) } }
 }
 
-/** Removes the schedules of a deleted user, so that a later user with the same name does not inherit them. */
+/**
+ * Takes its schedules away from a deleted user, so that a later user with the same name does not inherit them. They
+ * wait for a new owner. Earlier machine versions remove them.
+ */
 export function removeSchedulesOf(state: State, owner: string): void {
   const { schedules } = state
   if (schedules.countOf(owner) === 0) return
   state.workUnits += schedules.size
-  for (const schedule of schedules) if (schedule.owner === owner) schedules.delete(schedule)
+  for (const schedule of schedules) {
+    if (schedule.owner !== owner) continue
+    if (state.rules.keepsSchedules) schedules.set({ ...schedule, owner: '', formerOwner: owner })
+    else schedules.delete(schedule)
+  }
 }
 
-export function runSchedule(context: ApplyContext, session: Session, { schedule: name }: Fields): CommandResult {
-  const { state } = context
+/** Returns the schedule that a command names, if the session may change it. */
+function ownSchedule(state: State, session: Session, { schedule: name }: Fields): Schedule | Rejection {
   const problem = scheduleIdProblem(name)
   if (problem !== undefined) return invalid(problem)
   const known = state.schedules.get(name as string)
   if (known === undefined) return { code: 'NotFound', message: `there is no schedule '${name}'` }
-  const rejection = denySchedule(state, session, known) ?? obstacleTo(state, known, (cost) => (state.workUnits += cost))
+  return denySchedule(state, session, known) ?? known
+}
+
+export function pauseSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const known = ownSchedule(context.state, session, fields)
+  if ('code' in known) return known
+  if (!known.isPaused) replace(context, { ...known, revision: context.generateId(), isPaused: true })
+  return undefined
+}
+
+/**
+ * Ends a pause, whose runs are not made up for. If the schedule's owner was removed, the session's user takes it over.
+ * Nobody chose that pause, so its runs count as missed.
+ */
+export function resumeSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const known = ownSchedule(state, session, fields)
+  if ('code' in known) return known
+  const isOrphan = known.formerOwner !== ''
+  if (!isOrphan && !known.isPaused) return undefined
+  const owner = isOrphan ? session.user : known.owner
+  if (isOrphan) {
+    const rejection =
+      denyOwner(state, { ...known, owner }) ??
+      quotaRejection(state, owner, 'schedules') ??
+      quotaRejection(state, owner, 'scheduleBytes', bytesOf(known))
+    if (rejection !== undefined) return rejection
+  }
+  const { clockMs } = state
+  const times = known.isPaused && known.dueMs <= clockMs && { isPlanned: false, dueMs: clockMs, fromMs: clockMs }
+  replace(context, { ...known, ...times, revision: context.generateId(), owner, formerOwner: '', isPaused: false })
+  return undefined
+}
+
+export function runSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const known = ownSchedule(state, session, fields)
+  if ('code' in known) return known
+  const name = known.definition.schedule
+  const rejection = obstacleTo(state, known, (cost) => (state.workUnits += cost))
   if (rejection !== undefined) return rejection
   if (known.requested >= limits.scheduleBacklogMax) {
     return limitExceeded(`${limits.scheduleBacklogMax} runs of the schedule '${name}' wait to be published already`)

@@ -34,7 +34,7 @@ import {
 import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
 import type { AuditRule, CommandRow } from './result.ts'
-import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
+import { pauseSchedule, removeSchedule, resumeSchedule, runSchedule, setSchedule } from './schedules.ts'
 import { acceptObjectLoss, setBucket } from './streams/bucket.ts'
 import { addStreamReader, removeStreamReader } from './streams/readers.ts'
 import {
@@ -85,6 +85,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
 
   setSchedule: [5, setSchedule, needs.checkedByHandler, audit.schedule, passes.knownSchedule, 'dryRun'],
   removeSchedule: [5, removeSchedule, needs.checkedByHandler, audit.schedule, passes.always, 'dryRun'],
+  pauseSchedule: [10, pauseSchedule, needs.checkedByHandler, audit.schedule, passes.always],
+  resumeSchedule: [10, resumeSchedule, needs.checkedByHandler, audit.schedule, passes.always],
   runSchedule: [5, runSchedule, needs.checkedByHandler, audit.always('schedule'), passes.never],
 
   declareStream: [5, declare.stream, needs.declareStream, audit.streamGrowth, passes.ifUnchanged, 'dryRun'],

@@ -5,7 +5,7 @@
  */
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
-import { limits } from '../../../wire/limits.ts'
+import { defaults, limits } from '../../../wire/limits.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import {
   type DeadLetterRecord,
@@ -36,6 +36,7 @@ import { isPermanent, Queue, type State, type Stream, settingOf } from '../state
 import { hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
 import { enqueue } from './enqueue.ts'
 import { finishJobs } from './job-tracking.ts'
+import { dropsOnlyByDefault, isFailure, keepsForSdk, keepsUnrouted, ttlOfDeadLetter } from './kept-dead-letters.ts'
 
 /**
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
@@ -43,8 +44,6 @@ import { finishJobs } from './job-tracking.ts'
 
 /** The id of the default dead-letter queue. Generated ids are far higher. */
 const DEAD_LETTERS_ID = 1
-/** The TTL of the default dead-letter queue: two weeks. Operators can override it. */
-const KEPT_MS = 14 * 24 * 60 * 60 * 1000
 
 interface Targets {
   readonly queues: readonly Queue[]
@@ -54,7 +53,7 @@ interface Targets {
 export function createDeadLetterQueue({ queues }: State): void {
   if (queues.has(DEAD_LETTERS)) return
   const queue = new Queue(DEAD_LETTERS_ID, DEAD_LETTERS, true, undefined)
-  queue.settings = { ttlMs: KEPT_MS }
+  queue.settings = { ttlMs: defaults.deadLetterTtlMs }
   queues.set(DEAD_LETTERS, queue)
 }
 
@@ -84,27 +83,33 @@ function defaultQueue({ queues }: State): Queue | undefined {
   return fallback !== undefined && isPermanent(fallback) ? fallback : undefined
 }
 
-/** Dead-letters messages that were already taken out of `queue`. The caller must subtract them from the counters. */
+/**
+ * Dead-letters messages that were already taken out of `queue`. The caller must subtract them from the counters.
+ * `protocol` is that of the consumer in which they have failed, if any.
+ */
 export function makeDeadLetters(
   context: ApplyContext,
   queue: Queue,
   range: MessageRange,
   reason: DeathReason,
   error: ErrorLocation | undefined,
+  protocol?: string,
   source?: MessageMetadata['source'],
   child?: DeadLetterRecord['child'],
 ): void {
   const { state } = context
   const needsCheck = queue.flowJobs !== undefined && hasParentOrCancelledJob(state, queue, range)
   if (needsCheck && range.count > 1) {
-    for (let i = 0; i < range.count; i++) makeDeadLetters(context, queue, partOf(range, i, 1), reason, error, source)
+    for (let i = 0; i < range.count; i++)
+      makeDeadLetters(context, queue, partOf(range, i, 1), reason, error, protocol, source)
     return
   }
   const job = needsCheck ? state.flows.at(queue, range) : undefined
   if (job?.isCancelled) return finishJobs(state, queue, range, 'removed')
   if (queue.flowJobs !== undefined && state.rules.resumesFlows) trackFailures(state, queue, range, error)
-  const isRefused = deadLetterRefusal(state, queue) !== undefined
-  const setting = queue.name === DEAD_LETTERS || isRefused ? undefined : settingOf(state, queue, 'deadLetter')
+  const isOfSdk = keepsForSdk(state, protocol)
+  const ignoresSetting = deadLetterRefusal(state, queue) !== undefined || (isOfSdk && dropsOnlyByDefault(state, queue))
+  const setting = queue.name === DEAD_LETTERS || ignoresSetting ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
   // A job leaves its flow when its dead letter is republished, since republishing may make several copies.
   if (route !== undefined) finishJobs(state, queue, range, reason)
@@ -134,11 +139,12 @@ export function makeDeadLetters(
   if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))
     defer(context, queue, fallback, range, metadata)
   else {
-    let named = route === undefined ? deadLetterQueue(state, queue, reason, isRefused) : fallback
+    let named = route === undefined ? deadLetterQueue(state, queue, reason, ignoresSetting) : fallback
     // A flow's parent with an incomplete child must not return to its own queue through a dead-letter cycle.
     if (job?.continues === false && job.queueName === named?.name && hasIncompleteChild(job)) named = fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
-    const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
+    const targets =
+      to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata, isOfSdk)
     if (route === undefined) finishJobs(state, queue, range, reason, targets.queues[0])
     if (targets.queues.length + targets.streams.length === 0) return
     state.totals.joined += range.count * targets.queues.length
@@ -187,12 +193,17 @@ function namedTargets(
 
 /**
  * Returns the targets of a dead letter that is republished. If the route is unknown, forbidden or exceeds the limit of
- * hops or copies, the default dead-letter queue gets the message.
+ * hops or copies, the default dead-letter queue gets the message. It also gets one that reaches nothing, if `isKept` is
+ * true or the message's queue keeps those.
  */
-function routedTargets(context: ApplyContext, metadata: MessageMetadata): Targets {
-  const { queues, streams = [], cost } = deadLetterRoute(context.state, metadata)
+function routedTargets(context: ApplyContext, metadata: MessageMetadata, isKept: boolean): Targets {
+  const { state } = context
+  const { queues, streams = [], cost } = deadLetterRoute(state, metadata)
   context.deadLetterRouting -= cost
-  return { queues: queues ?? [defaultQueue(context.state)].filter((queue) => queue !== undefined), streams }
+  const isUnrouted = queues?.length === 0 && streams.length === 0
+  if (queues === undefined || (isUnrouted && (isKept || keepsUnrouted(state, metadata.deaths[0]!.queue))))
+    return { queues: [defaultQueue(state)].filter((queue) => queue !== undefined), streams }
+  return { queues, streams }
 }
 
 function enqueueDead(
@@ -213,7 +224,8 @@ function enqueueDead(
   const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false, firstTakenMs: 0 }
   for (const to of queues) {
     const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
-    enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
+    const ttlMs = ttlOfDeadLetter(context.state, to, deaths[0]!.reason)
+    enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata }, ttlMs)
   }
   if (streams.length === 0) return
   const metadata = reordered(context.state, from, defaultQueue(context.state) ?? from, dead)
@@ -271,8 +283,10 @@ function defer(
  * totals already include one copy of each dead letter (see `defer`).
  */
 export function routeDeferred(context: ApplyContext, fallback: Queue, range: MessageRange): void {
-  const { totals } = context.state
-  const targets = routedTargets(context, range.metadata!)
+  const { totals, rules } = context.state
+  // The protocol of the consumer is no longer known, so a failed message is kept as if that had been the SDK.
+  const isKept = rules.keepsFailedMessages && isFailure(range.metadata!.deaths[0]!.reason)
+  const targets = routedTargets(context, range.metadata!, isKept)
   if (targets.queues.length > 0) totals.joined += range.count * (targets.queues.length - 1)
   else if (targets.streams.length > 0) totals.moved += range.count
   else totals.dropped += range.count

@@ -24,6 +24,7 @@ import { deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
 import { markDirty } from './dispatch.ts'
 import { trackJobs } from './job-tracking.ts'
+import { dropsOnlyByDefault, keepsForSdk } from './kept-dead-letters.ts'
 import { endJobs } from './results.ts'
 import { blocksSuccessor } from './superseded.ts'
 
@@ -102,7 +103,7 @@ export function removeDelivered(
     for (let row = firstRow; row < endRow; ) {
       const range = open.rangeAt(row, endRow)
       queue.backlog.release(range.metadata, range.count)
-      makeDeadLetters(context, queue, range, 'rejected', error)
+      makeDeadLetters(context, queue, range, 'rejected', error, consumer.session.protocol)
       row += range.count
     }
   } else if (queue.backlog.hasKeys) {
@@ -216,12 +217,13 @@ function deadLetterFailed(
   error: ErrorLocation | undefined,
 ): void {
   const { state } = context
-  const { queue, isSqsReceive } = consumer
+  const { queue, isSqsReceive, session } = consumer
   const to = isSqsReceive && state.rules.settlesLate ? deadLetterQueue(state, queue, 'failed') : undefined
-  if (to === undefined) return makeDeadLetters(context, queue, range, 'failed', error)
+  if (to === undefined) return makeDeadLetters(context, queue, range, 'failed', error, session.protocol)
   for (let i = 0; i < range.count; i++) {
     const one = partOf(range, i, 1)
-    makeDeadLetters(context, queue, one, 'failed', error, sourceOf(state, consumer, one, to, to.name !== DEAD_LETTERS))
+    const source = sourceOf(state, consumer, one, to, to.name !== DEAD_LETTERS)
+    makeDeadLetters(context, queue, one, 'failed', error, session.protocol, source)
   }
 }
 
@@ -317,11 +319,12 @@ function end(
   if (why !== 'acked') queue.failedDeliveries += count
   state.totals[why] += count
   if (!state.memory.isRaised || why === 'returned' || why === 'dropped') return
-  const isGone = why === 'acked' || (why === 'rejected' && dropsRejected(state, queue))
+  const isGone = why === 'acked' || (why === 'rejected' && dropsRejected(state, consumer))
   if (countEndedUnderAlarm(state, queue, count, isGone)) markDirty(state, queue)
 }
 
-function dropsRejected(state: State, queue: Queue): boolean {
+function dropsRejected(state: State, { queue, session }: Consumer): boolean {
+  if (keepsForSdk(state, session.protocol) && dropsOnlyByDefault(state, queue)) return false
   const setting = settingOf(state, queue, 'deadLetter')
   return queue.name === DEAD_LETTERS || (typeof setting === 'object' && 'drop' in setting)
 }

@@ -2,6 +2,7 @@
 
 import { limits } from '../../../wire/limits.ts'
 import type { FailedChild } from '../../../wire/model/flow.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { FLOW_MESSAGE_WORK, FLOW_WORK_PER_ENTRY_MAX } from '../base/constants.ts'
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
@@ -75,7 +76,7 @@ function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   queue.settled++
   state.totals.died++
   storeFailure(context, queue, job.id, range, { attempt: 0, child, error: first.error })
-  makeDeadLetters(context, queue, range, 'failed', first.error, undefined, child)
+  makeDeadLetters(context, queue, range, 'failed', first.error, Protocol.sdk, undefined, child)
   watchRemoval(state, queue)
 }
 

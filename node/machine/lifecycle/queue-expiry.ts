@@ -4,7 +4,7 @@
  * count as use. A queue that a Redis push has created is checked in the same way, and deleted only if it is empty.
  */
 
-import { DEAD_LETTERS } from '../../../wire/model/names.ts'
+import { DEAD_LETTERS, isDelayQueue } from '../../../wire/model/names.ts'
 import { idleListKeptMs, makePermanent } from '../delivery/transient.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
@@ -16,7 +16,8 @@ const POLL_MARGIN_MS_MAX = 1_000
 export function idleMsMaxOf(state: State, queue: Queue): number | undefined {
   const setting =
     state.overrides.size === 0 ? queue.settingsWithPolicies.expiresMs : settingOf(state, queue, 'expiresMs')
-  return queue.name === DEAD_LETTERS ? undefined : (setting ?? (queue.isTransient ? idleListKeptMs(queue) : undefined))
+  if (queue.name === DEAD_LETTERS || (isDelayQueue(queue.name) && state.rules.routesAfterDelay)) return undefined
+  return setting ?? (queue.isTransient ? idleListKeptMs(queue) : undefined)
 }
 
 /** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */

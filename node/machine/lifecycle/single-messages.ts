@@ -10,8 +10,8 @@ import { messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import { holdsRange } from '../base/ranges.ts'
 import { expire } from '../delivery/dead-letters.ts'
+import { endDelay } from '../delivery/delayed-exchanges.ts'
 import { removeDelivered } from '../delivery/end-delivery.ts'
-import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { finishJobs, trackJobs } from '../delivery/job-tracking.ts'
 import { afterChange, rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -83,7 +83,7 @@ export function removeInFlight(context: ApplyContext, queue: Queue): void {
 export function promoteMessage(context: ApplyContext, queue: Queue, message: Located): boolean {
   if (message.is !== 'pending' && message.is !== 'retrying') return false
   message.remove()
-  if (message.is === 'pending') enqueueDelayed(context, queue, message.range)
+  if (message.is === 'pending') context.state.workUnits += endDelay(context, queue, message.range)
   else endRetryDelay(context, queue, message.range)
   afterChange(context.state, queue)
   return true

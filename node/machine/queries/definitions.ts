@@ -2,6 +2,7 @@
 
 import { namesAfter } from '../../../wire/collections/first-sorted.ts'
 import type { DefinedQueue, Definitions } from '../../../wire/frames/queries.ts'
+import { isDelayQueue } from '../../../wire/model/names.ts'
 import { type ListedPolicy, listedPolicyOf } from '../../../wire/model/policies/policy.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
@@ -19,7 +20,8 @@ export function listedPolicies({ policies }: State): ListedPolicy[] {
 
 /**
  * Returns one page of the definitions: up to `most` queues whose names come after `after`. Exclusive queues are left
- * out, since they belong to their clients. The first page also has the streams, settings and users. Schedules come on
+ * out, since they belong to their clients, and so are delay queues, which the cluster creates.
+ * The first page also has the streams, settings and users. Schedules come on
  * pages of their own, after all queues.
  */
 export function definitionsOf(state: State, after: string, most: number): Definitions {
@@ -31,7 +33,7 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   const queues: DefinedQueue[] = []
   for (const name of names.slice(0, most)) {
     const { bindings, durable, owner, settings, group } = state.queues.get(name)!
-    if (owner !== undefined) continue
+    if (owner !== undefined || isDelayQueue(name)) continue
     const sources = boundTo(state, state.queues.get(name)!)
     const ofStream = group && { group: { stream: group.stream.name, match: group.cursor.match } }
     const defined = { queue: name, durable, settings, bindings: [...bindings].sort(), ...ofStream }

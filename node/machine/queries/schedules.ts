@@ -6,7 +6,7 @@ import { KeyWrites } from '../delivery/key-writes.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { routeOfSchedule } from '../routing/schedules.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { bytesOf, type Schedule } from '../state/schedules.ts'
+import { bytesOf, isHalted, type Schedule } from '../state/schedules.ts'
 import type { State } from '../state/state.ts'
 
 /** A run counts as overdue, or the clock as set back, if the times differ by more than this. Milliseconds. */
@@ -25,6 +25,7 @@ export function obstacleTo(
   schedule: Schedule,
   countWork?: (cost: number) => void,
 ): Rejection | undefined {
+  if (schedule.formerOwner !== '') return { code: 'Precondition', message: orphanText(schedule) }
   const routed = routeOfSchedule(state, schedule)
   countWork?.(routed.cost ?? 0)
   if ('code' in routed) return { code: routed.code, message: routed.message }
@@ -40,6 +41,8 @@ export function obstacleTo(
  */
 export function problemOf(state: State, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
   const { dueMs, fromMs, requested } = schedule
+  if (schedule.formerOwner !== '') return { kind: 'orphaned', message: orphanText(schedule) }
+  if (isHalted(schedule)) return undefined
   const { memory } = state
   const { code, message = '' } = obstacleTo(state, schedule) ?? (memory.isRaised ? memory.rejection : {})
   if (code === 'Forbidden') return { kind: 'forbidden', message }
@@ -54,7 +57,12 @@ export function problemOf(state: State, schedule: Schedule, nowMs: number): Sche
         'the clock was set back, and no run is due until it has caught up. To start anew, remove the schedule and set it again',
     }
   }
-  return dueMs < nowMs - TOLERANCE_MS ? { kind: 'late', message: 'a run is overdue' } : undefined
+  if (dueMs < nowMs - TOLERANCE_MS && !schedule.isPaused) return { kind: 'late', message: 'a run is overdue' }
+  return schedule.isLastSkipped ? { kind: 'skipped', message: 'its last run reached no queue or stream' } : undefined
+}
+
+function orphanText({ formerOwner }: Schedule): string {
+  return `the schedule is paused, since its owner '${formerOwner}' was removed. Resume it to take it over`
 }
 
 export function schedulesAfter({ schedules }: State, after: string): Schedule[] {
@@ -65,10 +73,11 @@ export function schedulesAfter({ schedules }: State, after: string): Schedule[] 
 export function definedSchedules(state: State, after: string): { rows: ScheduleDefinition[]; isLast: boolean } {
   const rows: ScheduleDefinition[] = []
   let characters = 0
-  for (const { definition, owner } of schedulesAfter(state, after)) {
+  for (const { definition, owner, formerOwner } of schedulesAfter(state, after)) {
     if (characters >= PAGE_CHARS) return { rows, isLast: false }
     characters += ROW_CHARS + definition.message.length
-    rows.push({ ...definition, owner })
+    // An empty owner would let an imported copy run without any check of permissions.
+    rows.push({ ...definition, owner: formerOwner || owner })
   }
   return { rows, isLast: true }
 }

@@ -19,7 +19,7 @@ import {
   exchangeDestination,
 } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { routingKeyProblem } from '../../../wire/model/names.ts'
+import { isDelayQueue, routingKeyProblem } from '../../../wire/model/names.ts'
 import { isDeniedTopic } from '../../../wire/model/permissions/decisions.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
@@ -40,7 +40,7 @@ import { withBoundStreams } from './streams.ts'
  * Maximum length of the original destination that a message stores so that it can be republished as a dead letter.
  * Routing keys that do not fit are dropped from the end.
  */
-const SENT_CHARS_MAX = 8192
+export const SENT_CHARS_MAX = 8192
 
 /** What a queued message must store so that it can be routed again as a dead letter. `headers` includes the keys. */
 export type StoredDestination = 'nothing' | 'keys' | 'headers'
@@ -50,6 +50,7 @@ export type StoredDestination = 'nothing' | 'keys' | 'headers'
  * other queues. Runs for each publish.
  */
 export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
+  if (isDelayQueue(queue.name) && state.rules.routesAfterDelay) return state.exchanges.useHeaders ? 'headers' : 'keys'
   const route =
     state.overrides.size === 0 ? queue.settingsWithPolicies.deadLetter : settingOf(state, queue, 'deadLetter')
   if (typeof route !== 'object' || 'drop' in route) return 'nothing'

@@ -28,6 +28,13 @@ export interface Schedule {
   readonly definition: StoredDefinition
   /** The user with whose permissions the messages are published. If empty, no permissions are checked. */
   readonly owner: string
+  /**
+   * The name of the owner, if that user was removed, and otherwise empty. Such a schedule has no `owner`, so that a
+   * later user with the same name does not inherit it, and it does not run until somebody takes it over.
+   */
+  readonly formerOwner: string
+  /** True between `pauseSchedule` and `resumeSchedule`. Only requested runs happen meanwhile. */
+  readonly isPaused: boolean
   /** False until the leader has computed the first due time from the schedule's cron expression or interval. */
   readonly isPlanned: boolean
   /**
@@ -48,6 +55,8 @@ export interface Schedule {
   readonly runs: number
   /** The number of runs whose message reached no queue. */
   readonly skipped: number
+  /** Whether the latest run is one of those. Always false before machine version 10. */
+  readonly isLastSkipped: boolean
   /**
    * The number of runs that `runSchedule` has requested and that have not happened yet. They precede the regular runs.
    */
@@ -108,6 +117,11 @@ export class Schedules {
     this.#countsByOwner.add(schedule.owner, change)
     this.bytesByOwner.add(schedule.owner, change * bytesOf(schedule))
   }
+}
+
+/** Whether the schedule is paused or has lost its owner, and has no requested run that may happen. */
+export function isHalted({ formerOwner, isPaused, requested }: Schedule): boolean {
+  return formerOwner !== '' || (isPaused && requested === 0)
 }
 
 export function bytesOf(schedule: Pick<Schedule, 'definition'> | undefined): number {

@@ -1,5 +1,5 @@
 /** AMQP and SDK clients share topics and queues: bodies, headers, requests and replies. */
-import type { ConsumeMessage } from 'amqplib'
+import type { ConsumeMessage, GetMessage } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import type { Message } from '../../../client/index.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -87,5 +87,39 @@ describe('A headers exchange for dead letters', () => {
     await channel.consume(jobs, (message) => channel.reject(message!, false))
     expect(String((await nextOf(channel, `${name}.acme`)).content)).toBe('of AMQP')
     expect(String((await nextOf(channel, `${name}.umbrella`)).content)).toBe('of the SDK')
+  })
+})
+
+describe('A rejected message of an AMQP queue', () => {
+  const unrouted = { 'x-queue-type': 'quorum', 'x-dead-letter-exchange': 'amq.direct' }
+  const atLeastOnce = { ...unrouted, 'x-dead-letter-strategy': 'at-least-once' }
+  const atMostOnce = { ...unrouted, 'x-dead-letter-strategy': 'at-most-once', 'x-overflow': 'reject-publish' }
+
+  it.each([
+    ['AMQP', {}, 0],
+    ['AMQP', unrouted, 0],
+    ['AMQP', atMostOnce, 0],
+    ['AMQP', atLeastOnce, 1],
+    ['the SDK', {}, 1],
+    ['the SDK', unrouted, 1],
+  ])('that %s rejects, with the arguments %j, leaves %i dead letters', async (by, table, count) => {
+    const [channel, name] = [await openChannel(), newName()]
+    const queue = (await sdk()).queue(name)
+    await channel.assertQueue(name, { arguments: table })
+    channel.sendToQueue(name, Buffer.from('job'))
+    await channel.waitForConfirms()
+    if (by === 'AMQP') channel.reject((await channel.get(name)) as GetMessage, false)
+    else await (await queue.receive())[0]!.reject()
+    await eventually(async () => (await queue.stats({ consistent: true })).unsettled === 0)
+    expect(await queue.purgeDeadLetters({ own: true })).toBe(count)
+  })
+
+  it('is kept once the SDK has bound the queue', async () => {
+    const [channel, name] = [await openChannel(), newName()]
+    const queue = (await sdk()).queue(name)
+    await channel.assertQueue(name)
+    expect(await queue.stats({ consistent: true })).toMatchObject({ deadLetter: { drop: true } })
+    await queue.bind(name)
+    expect((await queue.stats({ consistent: true })).deadLetter).toBeUndefined()
   })
 })

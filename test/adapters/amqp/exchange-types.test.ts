@@ -26,11 +26,25 @@ describe('x-delayed-message', () => {
     const delays = []
     for (let i = 0; i < 4; i++) delays.push((await nextOf(channel, queues[0]!)).properties.headers!['x-delay'])
     expect(delays).toEqual([-5, 'soon', undefined, -1])
-    expect(await (await sdk()).queue(queues[0]!).stats()).toMatchObject({ ready: 0, delayed: 2 })
-    expect(await codeOf((other) => other.deleteQueue(queues[0]!, { ifEmpty: true }))).toBe(406)
+    expect(await (await sdk()).queue(queues[0]!).stats()).toMatchObject({ ready: 0, delayed: 0 })
     expect(await codeOf((other) => other.publish(exchange, '', Buffer.of(), { headers: { 'x-delay': 1e13 } }))).toBe(
       406,
     )
+  })
+
+  it('routes when the delay ends, by key and by headers, to a queue that is bound by then', async () => {
+    const { channel, exchange } = await exchangeWith('x-delayed-message', { 'x-delayed-type': 'headers' })
+    for (const kind of ['wanted', 'other'])
+      channel.publish(exchange, 'k', Buffer.from(kind), { headers: { 'x-delay': HOUR_MS, kind } })
+    await channel.waitForConfirms()
+    const queue = newName()
+    await channel.assertQueue(queue)
+    await channel.bindQueue(queue, exchange, '', { kind: 'wanted' })
+    const waiting = (await sdk()).queue('meshmq.delayed')
+    for (const { id } of (await waiting.list({ state: 'delayed' })).messages) await waiting.promote(id)
+    const { content, fields } = await nextOf(channel, queue)
+    expect([String(content), fields.exchange, fields.routingKey]).toEqual(['wanted', exchange, 'k'])
+    expect(await channel.get(queue)).toBe(false)
   })
 
   it('is the only type that reads x-delay', async () => {

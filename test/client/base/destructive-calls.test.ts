@@ -57,7 +57,7 @@ const othersOfQueue = `bind consume consumers deadLetterCounts declare flowOf ge
 /** All other calls. */
 const others: Record<Kind, string> = {
   client: `broadcast close deadLetterCounts drain find flow getSchedule listen publish publishBatch queue request respond
-    runSchedule schedule schedules status store stream subscribe transaction usage`,
+    pauseSchedule resumeSchedule runSchedule schedule schedules status store stream subscribe transaction usage`,
   admin: `addVirtualHost backup bucketStatus bullmqQueues cluster connections consumerGroups diffDefinitions exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems protect protectedPatterns queueOverrides
     queuePage queues recordBackup route redisKey redisKeys redisUsage setLimit setResidentPrefixes setUser streams useOf users virtualHosts`,

@@ -26,6 +26,7 @@ import { brokenInvariants, invariants } from './invariants.ts'
 const schedule: Schedule = {
   ...{ id: 7, revision: 7, owner: '', isPlanned: true, dueMs: 1, fromMs: 0, firedMs: 0 },
   ...{ runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 },
+  ...{ formerOwner: '', isPaused: false, isLastSkipped: false },
   definition: { schedule: 's', everyMs: 100, topic: 'a', message: 'AAE=', missed: 'last' },
 }
 

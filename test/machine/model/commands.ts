@@ -4,6 +4,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { refusedSourcesOf, unsetDeadLetter } from './authors.ts'
 import { setLimit } from './cluster-limits.ts'
 import { applyConsumerGroupCommand, isConsumerGroupCommand } from './consumer-groups.ts'
+import { shareOnUse } from './defaults.ts'
 import { dropDetached, settleDetached, startSqsReceive } from './detached.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
 import { declareGroup, purgeGroup, seekGroup, unreadBy } from './groups.ts'
@@ -76,6 +77,7 @@ function resultOf(model: ModelState, session: ModelSession, command: ControlComm
   if (model.machineVersion < 7 && command.type === 'setResidentPrefixes') return invalid('no such command')
   if (model.machineVersion < 9 && command.type.endsWith('protect')) return invalid('no such command')
   if (model.machineVersion < 9 && command.type === 'recordBackup') return invalid('no such command')
+  if (model.machineVersion < 10 && /^(pause|resume)Schedule$/.test(command.type)) return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
   if ('policy' in command) return applyPolicyCommand(model, session, command)
   if (!mayCommand(model, session, command)) {
@@ -126,6 +128,8 @@ function resultOf(model: ModelState, session: ModelSession, command: ControlComm
     case 'setSchedule':
     case 'removeSchedule':
     case 'runSchedule':
+    case 'pauseSchedule':
+    case 'resumeSchedule':
       return applyScheduleCommand(model, session, command)
     case 'addVirtualHost':
     case 'removeVirtualHost':
@@ -202,6 +206,7 @@ function applyOnQueue(
       const excess = queue.patterns.has(command.pattern) ? undefined : excessOf(model, queue.creator ?? '', 'bindings')
       if (excess !== undefined) return excess
       queue.patterns.add(command.pattern)
+      if (command.mergesDefaults) shareOnUse(model, session, queue.name)
       return undefined
     }
     case 'unbind':

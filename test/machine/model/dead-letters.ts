@@ -63,16 +63,29 @@ export function canGetDeadLetters({ durable, owner, group }: ModelQueue): boolea
   return durable && owner === undefined && group === undefined
 }
 
-export function deadLetterTargetOf(model: ModelState, message: Dying, reason: DeathReason): DeadLetterTarget {
+export function deadLetterTargetOf(
+  model: ModelState,
+  message: Dying,
+  reason: DeathReason,
+  protocol: string | undefined,
+): DeadLetterTarget {
   const { queue } = message
+  const isOfSdk = model.machineVersion >= 10 && protocol === 'sdk'
   const keepers = model.queues.filter(canGetDeadLetters)
   const common = keepers.filter(({ name }) => name === DEAD_LETTERS)
   if (model.machineVersion < 4 || queue.name === DEAD_LETTERS) return { queues: [] }
   if (reason === 'expired' && model.settingOf(queue, 'deleteExpired')) return { queues: [] }
   const setting = model.settingOf(queue, 'deadLetter')
   if (isRefused(model, queue, authorOf(model, queue))) return { queues: common }
-  if (typeof setting === 'object')
-    return 'drop' in setting ? { queues: [] } : published(model, message, reason, setting, common)
+  if (typeof setting === 'object' && 'drop' in setting) {
+    const isInherited = isOfSdk && setting === queue.settings.deadLetter && queue.origin?.unchosen.has('deadLetter')
+    return { queues: isInherited ? common : [] }
+  }
+  if (typeof setting === 'object') {
+    const target = published(model, message, reason, setting, common)
+    const isUnrouted = target.queues.length + (target.streams?.length ?? 0) === 0
+    return isUnrouted && (isOfSdk || keepsUnrouted(model, queue, setting)) ? { ...target, queues: common } : target
+  }
   if (setting === false && reason !== 'failed') return { queues: [] }
   const stream = typeof setting === 'string' ? model.streamNamed(setting) : undefined
   if (stream) return mayGet(model, stream, message) ? { queues: [], streams: [stream] } : { queues: common }
@@ -81,13 +94,25 @@ export function deadLetterTargetOf(model: ModelState, message: Dying, reason: De
   return { queues: isNamed ? keepers.filter(({ name }) => name === setting) : common }
 }
 
+function keepsUnrouted(model: ModelState, queue: ModelQueue, route: DeadLetterRoute): boolean {
+  const { amqp } = queue.settings
+  if (model.machineVersion < 10) return false
+  if (amqp === undefined || 'topic' in route || isOverridden(model, queue)) return true
+  const isImplied = amqp['x-queue-type'] === 'quorum' && amqp['x-overflow'] === 'reject-publish'
+  return (amqp['x-dead-letter-strategy'] ?? (isImplied && 'at-least-once')) === 'at-least-once'
+}
+
 /** The author of the queue's `deadLetter`, unless an override has replaced that. */
 function authorOf(model: ModelState, queue: ModelQueue): string {
+  return isOverridden(model, queue) ? '' : (queue.author ?? '')
+}
+
+function isOverridden(model: ModelState, queue: ModelQueue): boolean {
   const overridden = model.settingOf(
     { ...queue, settings: {}, group: {} as ModelQueue['group'] } as ModelQueue,
     'deadLetter',
   )
-  return overridden === undefined ? (queue.author ?? '') : ''
+  return overridden !== undefined
 }
 
 function mayGet(model: ModelState, stream: ModelStream, { queue, deaths }: Dying): boolean {

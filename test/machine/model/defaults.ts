@@ -1,10 +1,12 @@
 /** The defaults of protocols in the reference model: which settings nobody chose, and when they yield. */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { has } from './permissions.ts'
 import { forgetUnlimited } from './round-robin.ts'
-import type { ModelQueue, ModelState, ModelStream } from './state.ts'
+import type { ModelQueue, ModelSession, ModelState, ModelStream } from './state.ts'
 
 export const LIMITS = ['ageMs', 'bytes', 'count'] as const
 
@@ -33,6 +35,13 @@ export function shareQueue(model: ModelState, queue: ModelQueue, protocol: strin
   Object.assign(queue, { settings: withoutDefaults(queue), origin: undefined, ...used })
   forgetUnlimited(model, queue)
   model.noteChange(queue)
+}
+
+/** The SDK leads messages to a queue without declaring it. */
+export function shareOnUse(model: ModelState, session: ModelSession, name: unknown): void {
+  const queue = model.queues.find((each) => each.name === name)
+  if (queue === undefined || model.machineVersion < 10 || session.protocol !== 'sdk') return
+  if (has(model, session, 'configure', queue.name)) shareQueue(model, queue, 'sdk')
 }
 
 /** Of the two values of each limit, the chosen ones compete, or else both. */

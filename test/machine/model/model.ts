@@ -21,6 +21,7 @@ import { applyCommand } from './commands.ts'
 import { consumerGroupDeadlines, expireConsumerGroups } from './consumer-groups.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
 import { isForeign, LIMITS, noteDefaults, shareQueue, shareRetention } from './defaults.ts'
+import { delayQueueName, isDelayQueue } from './delayed-exchanges.ts'
 import { acceptDeliveries, endReceives } from './deliveries.ts'
 import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.ts'
 import { applyFeed, type CursorOf, followRefills, refillForMove } from './groups.ts'
@@ -36,6 +37,7 @@ import { excessOf, MessageJudge, messageUsageOf, quotaOwnerOf } from './quotas.t
 import { expireResults, noteReport } from './results.ts'
 import { endDeniedReads } from './revocation.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
+import { assertStored } from './safe-defaults.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
 import {
@@ -125,6 +127,12 @@ export class Model extends ModelState {
     for (const queue of this.machineVersion < 6 && version >= 6 ? this.queues : []) {
       queue.keepsKeyOrder = queue.settings.perKey === undefined
       if (queue.settings.amqp) noteDefaults(queue, { protocol: 'amqp', names: ['deadLetter', 'maxPriority'] })
+    }
+    const common = this.machineVersion < 10 && version >= 10 ? this.queueNamed(DEAD_LETTERS) : undefined
+    if (common?.settings.ttlMs === 14 * 24 * 60 * 60 * 1000) {
+      const { ttlMs: _, ...others } = common.settings
+      common.settings = others
+      this.noteChange(common)
     }
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
@@ -325,7 +333,8 @@ export class Model extends ModelState {
         queue.pausedUntilMs = undefined
       }
       const { id, usedMs } = queue
-      const expiresMs = queue.name === DEAD_LETTERS ? undefined : this.settingOf(queue, 'expiresMs')
+      const expiresMs =
+        queue.name === DEAD_LETTERS || isDelayQueue(this, queue) ? undefined : this.settingOf(queue, 'expiresMs')
       const isUsed = this.consumers.some((each) => each.queue === queue)
       if (expiresMs !== undefined && !isUsed && !queue.isSpared) {
         all.push({ atMs: usedMs + expiresMs, kind: 7, id, happen: () => this.expireQueue(queue) })
@@ -407,6 +416,8 @@ export class Model extends ModelState {
     const acks = frame.kind === 'publish' ? frame.acks : undefined
     const isTransaction = acks !== undefined && first === session.lastSequence + 1
     const isRefused = refusesPublish(this, session, frame)
+    if (kind === 'publish' && !isRefused && first + topics.length > session.lastSequence + 1)
+      this.createDelayQueue(frame)
     if (isTransaction) {
       session.lastSequence += topics.length
       this.isTransacting = true
@@ -429,6 +440,13 @@ export class Model extends ModelState {
       else this.publishOne(session, to, frame, i)
     }
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
+  }
+
+  private createDelayQueue(frame: PublishFrame): void {
+    const name = frame.topics
+      .map((topic, i) => delayQueueName(this, topic, attributesAsRead(attributesOf(frame, i), this.machineVersion)))
+      .find((each) => each !== undefined && this.queueNamed(each) === undefined)
+    if (name !== undefined) create(this, name)
   }
 
   /** Whether the topic has an error of its own, or reaches only queues that have a consumer. The logs are too short to make those long. */
@@ -512,7 +530,9 @@ export class Model extends ModelState {
       noteSuccessor(this, job)
     } else {
       if (place) this.keep(session, to, { sequence, result: place })
+      const before = this.messages.length
       this.route(this.queuesOf(topic, attributes), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
+      assertStored(attributes, this.messages.length - before + this.streamsOf(topic, attributes).length)
       const stream = this.streamNamed(attributes.stream)
       if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes, i)
       const firstPartition = stream && this.machineVersion >= 6 ? partitionOf(stream, attributes, session.id) : -1
@@ -733,11 +753,15 @@ export class Model extends ModelState {
   }
 
   /** The queues that get the messages on a topic. */
-  private queuesOf(topic: string, { stream, skipsBindings }: MessageAttributes = {}): ModelQueue[] {
+  private queuesOf(topic: string, attributes: MessageAttributes = {}): ModelQueue[] {
+    const { stream, skipsBindings, requireQueue } = attributes
     if (isStreamOnly(this, this.publisher, topic) || (stream !== undefined && skipsBindings === 1)) return []
     const only = destinedQueue(topic)
     if (only !== undefined) return this.queues.filter(({ name }) => name === only)
-    return queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
+    const reached = queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
+    const delayQueue = this.queueNamed(delayQueueName(this, topic, attributes) ?? '')
+    const isReturned = requireQueue && reached.length + this.streamsOf(topic, attributes).length === 0
+    return delayQueue === undefined || isReturned ? reached : [delayQueue]
   }
 
   /** The streams that are bound to the topic, and the one that an append names. */
@@ -842,7 +866,8 @@ export class Model extends ModelState {
       this.machineVersion >= 5
         ? isRefused || this.limitsBytes()
         : !isRefused && this.settingOf(queue, 'maxBytes') !== undefined
-    const route = this.settingOf(queue, 'deadLetter')
+    // A delay queue stores what a queue with a dead-letter exchange does.
+    const route = isDelayQueue(this, queue) ? { exchange: '' } : this.settingOf(queue, 'deadLetter')
     const sent = rememberedBy(this, route, topic, bytes)
     const what = { key, priority, maxAttempts, sent, bytes: isWeighed ? roundedBytes(bytes) : 0 }
     return {

@@ -13,7 +13,7 @@ import type {
 import { forwards, isRefused } from './authors.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
-import { callerOf, isForeign, noteDefaults, shareQueue, withoutDefaults } from './defaults.ts'
+import { callerOf, isForeign, noteDefaults, shareOnUse, shareQueue, withoutDefaults } from './defaults.ts'
 import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
 import { has } from './permissions.ts'
@@ -236,6 +236,7 @@ export function configure(
   const former = queue.settings
   queue.settings = settings
   if ('deadLetter' in changes) noteAuthor(model, session, queue, former)
+  if (changes.deadLetter !== name) shareOnUse(model, session, changes.deadLetter)
   use(model, queue)
   if (shares) queue.origin = undefined
   if (existing === undefined) noteDefaults(queue, caller)

@@ -1,7 +1,9 @@
 /** Schedules in the reference model. The random logs choose the due times, as a leader does with its calendar. */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { isFull } from './capacity.ts'
+import { shareOnUse } from './defaults.ts'
 import { queuesReached, streamsReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
 import { has, mayStoreOn } from './permissions.ts'
@@ -56,12 +58,33 @@ export function applyScheduleCommand(
     return { result: { count: known === undefined ? 0 : 1 } }
   }
   if (known === undefined) return rejected('NotFound')
+  if (command.type === 'resumeSchedule') return resume(model, session, known)
+  if (command.type === 'pauseSchedule') {
+    if (!known.isPaused) change(model, known, { revision: model.generatedId(), isPaused: true })
+    return undefined
+  }
+  if (known.formerOwner !== '') return rejected('Precondition')
   const queues = queuesOfSchedule(model, known)
   if (typeof queues === 'string') return rejected(queues)
   if (queues.some((queue) => isFull(model, queue, atob(known.definition.message).length))) return rejected('QueueFull')
   if (exceedsKeys(model, known, atob(known.definition.message).length)) return rejected('LimitExceeded')
   change(model, known, { revision: model.generatedId(), requested: known.requested + 1 })
   return { result: { session: known.id, sequence: known.runs + known.requested } }
+}
+
+function resume(model: ModelState, { user }: ModelSession, known: ModelSchedule): CommandResult | undefined {
+  const { definition, formerOwner, isPaused, dueMs } = known
+  if (formerOwner !== '') {
+    if (!mayPublish(model, { definition, owner: user })) return rejected('Forbidden')
+    const bytes = Buffer.byteLength(definition.message, 'base64')
+    if (excessOf(model, user, 'schedules') ?? excessOf(model, user, 'scheduleBytes', bytes))
+      return rejected('LimitExceeded')
+    known.owner = user
+  } else if (!isPaused) return undefined
+  if (isPaused && dueMs <= model.clockMs)
+    Object.assign(known, { isPlanned: false, dueMs: model.clockMs, fromMs: model.clockMs })
+  change(model, known, { revision: model.generatedId(), formerOwner: '', isPaused: false })
+  return undefined
 }
 
 function set(
@@ -82,8 +105,11 @@ function set(
   }
   const textOf = (fields: object) => JSON.stringify(Object.entries(fields).sort())
   const isSame = known !== undefined && textOf(known.definition) === textOf(definition)
-  if (isSame && (known.owner === owner || (named === undefined && mayPublish(model, known)))) return undefined
-  if (!mayChange) return rejected('Forbidden')
+  const isOrphan = isSame && known.formerOwner !== ''
+  if (isOrphan && owner === known.formerOwner && !model.users.some(({ name }) => name === owner)) return undefined
+  if (isSame && !isOrphan && (known.owner === owner || (named === undefined && mayPublish(model, known))))
+    return undefined
+  if (!mayChange && !isOrphan) return rejected('Forbidden')
   if (queue !== undefined && (model.queueNamed(queue)?.group ?? model.streamNamed(queue)))
     return rejected('Precondition')
   const excess = owner === session.user && known?.owner !== owner ? excessOf(model, owner, 'schedules') : undefined
@@ -92,13 +118,29 @@ function set(
   const growth = Buffer.byteLength(definition.message, 'base64') - Buffer.byteLength(replaced, 'base64')
   if (owner === session.user && growth > 0 && excessOf(model, owner, 'scheduleBytes', growth))
     return { code: 'LimitExceeded', message: ANY_TEXT }
+  shareOnUse(model, session, queue)
   const revision = model.generatedId()
   const unplanned = { isPlanned: false, dueMs: model.clockMs, fromMs: model.clockMs, firedMs: 0 }
-  const counts = { runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
+  const counts = {
+    runs: 0,
+    skipped: 0,
+    requested: 0,
+    lastDueMs: 0,
+    lastRunMs: 0,
+    formerOwner: '',
+    isPaused: false,
+    isLastSkipped: false,
+  }
   const row = known ?? { id: revision, revision, definition, owner, ...unplanned, ...counts }
   if (known === undefined) model.schedules.push(row)
   const ruleOf = (each: ModelSchedule['definition']) => `${each.cron} ${each.timeZone ?? 'UTC'} ${each.everyMs}`
-  change(model, row, { revision, definition, owner, ...(ruleOf(row.definition) !== ruleOf(definition) && unplanned) })
+  change(model, row, {
+    revision,
+    definition,
+    owner,
+    formerOwner: '',
+    ...(ruleOf(row.definition) !== ruleOf(definition) && unplanned),
+  })
   return undefined
 }
 
@@ -116,6 +158,7 @@ export function fire(
   const { session: id, epoch, sequence, dueMs, nextMs, scheduledForMs, message } = frame
   const schedule = model.schedules.find((each) => each.id === id && each.revision === epoch)
   if (schedule === undefined || schedule.runs + 1 !== sequence || schedule.dueMs !== dueMs) return
+  if (schedule.formerOwner !== '' || (schedule.isPaused && schedule.requested === 0)) return
   if (message === undefined && !frame.isSkipped) {
     const mayGoBack = scheduledForMs < schedule.fromMs && nextMs > schedule.firedMs
     if (nextMs > dueMs || mayGoBack) change(model, schedule, { isPlanned: true, dueMs: nextMs, fromMs: scheduledForMs })
@@ -136,6 +179,7 @@ export function fire(
       : { dueMs: nextMs, fromMs: scheduledForMs, firedMs: scheduledForMs }),
     runs: runs + 1,
     skipped: skipped + Number(isSkipped),
+    isLastSkipped: isSkipped && model.machineVersion >= 10,
     lastDueMs: scheduledForMs,
     lastRunMs: model.clockMs,
   })

@@ -3,11 +3,21 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
-import { deadLetterTargetOf, deadLetterUsage, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import {
+  deadLetterTargetOf,
+  deadLetterUsage,
+  lastingPriority,
+  rememberedBy,
+  trailAfter,
+  withDeath,
+} from './dead-letters.ts'
+import { wayAfterDelay } from './delayed-exchanges.ts'
+import { queuesReached } from './exchanges.ts'
 import { mayHaveLettersOf } from './permissions.ts'
 import { policiesOfQueue } from './policies.ts'
 import { endJob, endWaitingJob, forgetFailure } from './results.ts'
 import { busy, hasKey, hasUnorderedReceives, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
+import { assertDeletionChosen } from './safe-defaults.ts'
 import { backoffMs } from './settings.ts'
 import {
   DEAD_LETTERS,
@@ -193,7 +203,9 @@ export function deadLetter(model: ModelState, message: ModelMessage, reason: Dea
   if (reason === 'rejected' || reason === 'failed') endJob(model, message, reason)
   remove(model, message)
   model.totals[reason === 'rejected' ? 'rejected' : 'died']++
-  sendDeadLetter(model, message, reason, error, reason === 'failed' ? sourceOf(model, message) : undefined)
+  const { state } = message
+  const protocol = state.is === 'open' && reason !== 'expired' ? state.consumer.session.protocol : undefined
+  sendDeadLetter(model, message, reason, error, reason === 'failed' ? sourceOf(model, message) : undefined, protocol)
 }
 
 /** A superseded job that waits for its retry becomes a dead letter. */
@@ -209,10 +221,12 @@ export function sendDeadLetter(
   reason: DeathReason,
   error?: ErrorLocation,
   source?: ModelMessage['source'],
+  protocol?: string,
 ): void {
   const { queue, attempts = 0 } = message
-  const { queues, streams = [], to } = deadLetterTargetOf(model, message, reason)
+  const { queues, streams = [], to } = deadLetterTargetOf(model, message, reason, protocol)
   if (queues.length + streams.length > 0) queue.deadLettered++
+  else assertDeletionChosen(model, message, reason, protocol)
   const usage = deadLetterUsage(model, message)
   for (const stream of streams) {
     if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
@@ -237,7 +251,10 @@ export function sendDeadLetter(
   const trail = before && { ...before, copies: before.copies * (queues.length + streams.length) }
   for (const target of queues) {
     const isDead = to === undefined || target.name === DEAD_LETTERS
-    move(model, { ...message, usage }, target, { deaths, trail, isDead, source })
+    const hasNoTtl =
+      model.machineVersion >= 10 && target.name === DEAD_LETTERS && model.settingOf(target, 'ttlMs') === undefined
+    const ttlMs = hasNoTtl && (reason === 'expired' || reason === 'length') ? 14 * 24 * 60 * 60 * 1000 : undefined
+    move(model, { ...message, usage }, target, { deaths, trail, isDead, source }, ttlMs)
     if (isDead && message.firstTakenMs !== undefined) model.messages.at(-1)!.firstTakenMs = message.firstTakenMs
   }
 }
@@ -248,6 +265,7 @@ function move(
   message: DeadMessage,
   queue: ModelQueue,
   metadata: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail' | 'source' | 'movedFrom'>,
+  ttlMs?: number,
 ): void {
   join(
     model,
@@ -259,6 +277,7 @@ function move(
       priority: lastingPriority(model, message),
     },
     queue,
+    ttlMs,
   )
   model.totals.joined++
 }
@@ -346,6 +365,18 @@ export function enqueueLater(
 /** Enqueues a delayed or scheduled message that is due. */
 export function arrive(model: ModelState, message: ModelMessage, ttlMs: number | undefined): void {
   remove(model, message)
+  const way = wayAfterDelay(model, message)
+  if (way !== undefined) {
+    const exists = model.exchanges.some(({ name }) => name === way.exchange)
+    const queues = exists ? queuesReached(model, { ...way, headers: way.headers ?? '{}' }) : []
+    for (const queue of queues) {
+      const stores = rememberedBy(model, model.settingOf(queue, 'deadLetter'), message.sent!, 1) !== undefined
+      join(model, { ...message, bytes: sizeOnLeaving(message), sent: stores ? message.sent : undefined }, queue, ttlMs)
+    }
+    if (queues.length > 0) model.totals.joined += queues.length - 1
+    else model.totals.dropped++
+    return
+  }
   join(model, message, message.queue, ttlMs)
   const job = Object.assign(model.messages.at(-1)!, { holds: message.holds, debounced: message.debounced })
   noteSuccessor(model, job)

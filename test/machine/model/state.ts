@@ -388,6 +388,9 @@ export interface ModelSchedule {
   revision: number
   definition: Omit<ScheduleDefinition, 'owner'>
   owner: string
+  formerOwner: string
+  isPaused: boolean
+  isLastSkipped: boolean
   isPlanned: boolean
   dueMs: number
   fromMs: number

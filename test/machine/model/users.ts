@@ -281,6 +281,8 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'setSchedule':
     case 'removeSchedule':
     case 'runSchedule':
+    case 'pauseSchedule':
+    case 'resumeSchedule':
     case 'setPolicy':
     case 'removePolicy':
       return true
@@ -400,6 +402,8 @@ export function removeUser(
   if (isLastAdmin(model, session, user)) return rejected('Precondition')
   for (const queue of model.queues) if (queue.author === name && !isRefused(model, queue)) queue.author = undefined
   model.users = model.users.filter((each) => each !== user)
+  for (const schedule of model.machineVersion >= 10 ? model.schedules : [])
+    if (schedule.owner === name) Object.assign(schedule, { owner: '', formerOwner: name })
   model.schedules = model.schedules.filter(({ owner }) => owner !== name)
   changed(model, name)
   return undefined

@@ -137,7 +137,11 @@ export const commandRows: Rows<ModelCommand> = {
       continuesParents: full && true,
     }
   },
-  bind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
+  bind: (draw) => ({
+    queue: queueOf(draw),
+    pattern: draw.random.pick(PATTERNS),
+    mergesDefaults: draw.random.maybe(0.6, true),
+  }),
   unbind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
   consume: (draw) => {
     const { random } = draw

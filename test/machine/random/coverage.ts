@@ -48,6 +48,7 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a superseded job is in flight': ({ debounced, holds, state }) => !!debounced && !holds && state.is === 'open',
   'a superseded job waits for a retry': ({ debounced, holds, state }) =>
     !!debounced && !holds && state.is === 'delayed',
+  'a message waits for its delayed exchange': ({ queue }) => queue.name.endsWith('meshmq.delayed'),
   'a message is delayed': ({ state }) => state.is === 'pending',
   'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
   'a message failed too often': ({ deaths }) => deaths[0]?.reason === 'failed',
@@ -95,6 +96,8 @@ const scheduleStates: Readonly<Record<string, (schedule: ModelSchedule) => boole
   'a schedule has published': ({ runs, skipped }) => runs > skipped,
   'a schedule has skipped a run': ({ skipped }) => skipped > 0,
   'a schedule has run late': ({ lastDueMs, lastRunMs }) => lastRunMs > lastDueMs,
+  'a schedule is paused': ({ isPaused }) => isPaused,
+  'a schedule has lost its owner': ({ formerOwner }) => formerOwner !== '',
   'a run on request waits': ({ requested }) => requested > 0,
 }
 

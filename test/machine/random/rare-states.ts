@@ -3,6 +3,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
+import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { LINKS_STORE } from '../../../wire/model/links/link.ts'
 import { markerOf } from '../../../wire/model/links/marker.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -266,6 +267,27 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
           yield control({ type: 'setSchedule', schedule: queue, everyMs: 100, queue, message: 'AAEC' })
           yield control({ type: 'move', queue: 'from', to: 'to' })
         }
+      }),
+    ],
+  },
+  {
+    reaches: /^a message waits for its delayed exchange/,
+    entries: [
+      entry(function* ({ control, publish }) {
+        yield control({ type: 'declareExchange', exchange: 'late', kind: 'direct', delayed: true })
+        const destinations = ['bound', 'unbound'].map((key) => exchangeDestination({ exchange: 'late', keys: [key] }))
+        for (const delayMs of [3, 700]) yield publish(destinations, { delayMs, priority: 7, ttlMs: 90 })
+        for (const queue of ['a', 'd']) yield control({ type: 'bindExchange', exchange: 'late', queue, key: 'bound' })
+      }),
+    ],
+  },
+  {
+    reaches: /^a schedule has lost its owner/,
+    entries: [
+      entry(function* ({ control }) {
+        yield control({ type: 'setUser', user: 'gil', rights: { publish: ['#'] } })
+        yield control({ type: 'setSchedule', schedule: 's', everyMs: 100, topic: 'x.y', message: 'AAEC', owner: 'gil' })
+        yield control({ type: 'removeUser', user: 'gil' })
       }),
     ],
   },

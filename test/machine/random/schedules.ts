@@ -39,6 +39,8 @@ export const scheduleRows: Rows<Extract<ControlCommand, { readonly type: `${stri
   },
   removeSchedule: (draw) => ({ schedule: idOf(draw) }),
   runSchedule: (draw) => ({ schedule: idOf(draw) }),
+  pauseSchedule: (draw) => ({ schedule: idOf(draw) }),
+  resumeSchedule: (draw) => ({ schedule: idOf(draw) }),
 }
 
 /** Undefined: there is no schedule. */

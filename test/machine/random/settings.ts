@@ -51,7 +51,11 @@ export const settingValues: Values<QueueSettings> = {
   maxPriority: [0, 3, 9],
   expiresMs: [150, 150, 2000, 2000, 2 ** 27 * 1000],
   results: [{ ttlMs: 1 }, { ttlMs: 900, max: 1 }, { ttlMs: 60_000, max: 3 }, { ttlMs: 60_000 }],
-  amqp: [{ 'x-queue-type': 'quorum' }, { 'x-queue-mode': 'lazy', autoDelete: true }],
+  amqp: [
+    { 'x-queue-type': 'quorum' },
+    { 'x-dead-letter-strategy': 'at-least-once' },
+    { 'x-queue-mode': 'lazy', autoDelete: true },
+  ],
   protocol: [
     { name: 'sqs', values: { DelaySeconds: 5, FifoQueue: true } },
     { name: 'redis', values: {} },

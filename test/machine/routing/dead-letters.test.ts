@@ -47,7 +47,7 @@ function recordsOf(delivery: ReturnType<typeof deliveriesOf>[number] | undefined
 }
 
 describe('An exchange for dead letters', () => {
-  it('leads to several queues, or to none, and then the message is gone', () => {
+  it('leads to several queues, or to none, and then the default queue gets the message', () => {
     const { world, client, configure, fanout, reject, ready } = scene()
     configure('left')
     configure('right')
@@ -58,8 +58,8 @@ describe('An exchange for dead letters', () => {
     expect(ready('left', 'right', DEAD_LETTERS)).toEqual([1, 1, 0])
     client.control({ type: 'deleteExchange', exchange: 'failed' })
     reject('jobs')
-    expect(ready('left', 'right', DEAD_LETTERS, 'jobs')).toEqual([1, 1, 0, 0])
-    expect(world.machine.queues.stats('jobs')!.deadLettered).toBe(1)
+    expect(ready('left', 'right', DEAD_LETTERS, 'jobs')).toEqual([1, 1, 1, 0])
+    expect(world.machine.queues.stats('jobs')!.deadLettered).toBe(2)
   })
 
   describe('of the type headers', () => {
@@ -89,7 +89,7 @@ describe('An exchange for dead letters', () => {
       expect(ready('reports', 'images')).toEqual([1, 0])
       reject('jobs')
       reject('jobs')
-      expect(ready('reports', 'images', DEAD_LETTERS)).toEqual([1, 1, 0])
+      expect(ready('reports', 'images', DEAD_LETTERS)).toEqual([1, 1, 1])
     })
 
     it('matches them also after a stay in another queue', () => {
@@ -202,7 +202,7 @@ describe('A message that waits in another queue for its next try', () => {
     world.advance(100)
     expect(ready('a', 'b', 'own')).toEqual([0, 1, 0])
     world.advance(100)
-    expect(ready('a', 'b', 'own', DEAD_LETTERS)).toEqual([0, 0, 0, 0])
+    expect(ready('a', 'b', 'own', DEAD_LETTERS)).toEqual([0, 0, 0, 2])
   })
 })
 

@@ -192,6 +192,8 @@ export function largeState(size: number) {
     redrive: [{ queue: DEAD_LETTERS, to: 'target' }],
     setSchedule: [{ schedule: 's', everyMs: 100, topic: 'wide', message: 'AAEC' }],
     runSchedule: [{ schedule: 's' }],
+    pauseSchedule: [{ schedule: 's' }],
+    resumeSchedule: [{ schedule: 's' }],
     removeSchedule: [{ schedule: 's' }],
     declareStream: [
       { stream: 'long', retention: {} },

@@ -36,7 +36,7 @@ interface Argument {
   /** True if a redeclaration of the queue may give this argument another value. */
   readonly isUncompared?: true
   /**
-   * True if consumers need the argument, so it is stored with the queue even though redeclarations may differ in it.
+   * True if consumers or the cluster need the argument, so it is stored with the queue even though redeclarations may differ in it.
    */
   readonly isKept?: true
 }
@@ -83,6 +83,7 @@ const knownArguments: Readonly<Record<string, Argument>> = {
     problem: oneOf(['at-most-once', 'at-least-once'], () => 'invalid_dlx_strategy'),
     type: 'quorum',
     isUncompared: true,
+    isKept: true,
   },
   'x-quorum-initial-group-size': { problem: numberProblem, type: 'quorum', isUncompared: true },
   'x-max-in-memory-length': { problem: numberProblem, type: 'quorum', isUncompared: true },
