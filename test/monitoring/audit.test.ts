@@ -67,7 +67,7 @@ const changes: Row[] = [
   redis('EXPIRE NAME 600', 'list', 'expire'),
   redis('PEXPIRE NAME 600000', 'stream', 'expire'),
   redis('EXPIRE NAME 0', 'stream', 'deleteStream'),
-  redis('UNLINK NAME', 'queue', 'purgeQueue'),
+  redis('UNLINK NAME', 'list', 'purgeQueue'),
   redis('XTRIM NAME MAXLEN 0', 'stream', 'trimStream'),
   redis('XDEL NAME 1-2', 'stream', 'removeMessages'),
 ]
@@ -104,10 +104,22 @@ const publishes: Row[] = [
   redis('XADD NAME MAXLEN 1 * n 1', 'stream', ''),
 ]
 
+/** A protocol deletes and purges only what it has used. */
+async function useByAll(s: Scene, setUp: SetUp): Promise<void> {
+  if (setUp === 'stream') {
+    await (await s.amqp()).assertQueue(s.name, { arguments: { 'x-queue-type': 'stream' } })
+    await (await s.kafka()).call('Metadata', { topics: [{ name: s.name }], allowAutoTopicCreation: true })
+  } else if (setUp === 'queue') {
+    await (await s.amqp()).assertQueue(s.name)
+    await s.sqs().sendMessage({ QueueUrl: s.QueueUrl, MessageBody: 'job' })
+  }
+}
+
 /** Also checks the user and the address of each line. */
 async function linesOf(user: UserName, setUp: SetUp, call: Call): Promise<string[]> {
   const scene = sceneOf(user)
   await setUps[setUp](scene)
+  if (user === 'owner') await useByAll(scene, setUp)
   auditLines.length = 0
   await call(scene).catch(() => {})
   for (const line of auditLines) expect(line).toMatchObject({ by: user, from: '127.0.0.1' })

@@ -163,15 +163,19 @@ describe('pruning', () => {
     await client.queue('source').declare({ deadLetter: { topic: 'dead' } })
     await client.queue('shop.late').bind('dead')
     await client.queue('source').send('late')
-    // The import's own new limit makes the message a dead letter, which the dry run cannot foresee.
-    const file = { queues: [{ queue: 'source', settings: { maxLength: 0, overflow: 'drop-oldest' } }] } as const
+    // The import's new limit makes the message a dead letter before its override ends the route, which the dry run cannot foresee.
+    const settings = { maxLength: 0, overflow: 'drop-oldest' } as const
+    const file = {
+      queues: [{ queue: 'source', settings }],
+      settings: [{ queues: 'source', settings: { deadLetter: false } }],
+    } as const
     await expect(admin.importDefinitions(file, { prune })).rejects.toMatchObject({
       code: 'Precondition',
       outcome: 'unknown',
     })
     await client.publish('dead', 'later')
     expect((await client.queue('shop.late').stats()).ready).toBe(2)
-    expect((await admin.exportDefinitions()).settings).toHaveLength(1)
+    expect((await admin.exportDefinitions()).settings).toContainEqual(expect.objectContaining({ queues: 'shop.late' }))
   })
 
   it('removes a dead-letter queue with the override that names it', async () => {

@@ -346,6 +346,7 @@ describe('what a tool has set', () => {
     const operator = await mesh.client('n1', { user: 'root', password: 'root secret' })
     for (const vhost of ['left', 'leftover']) {
       await api('PUT', `vhosts/${vhost}`)
+      await api('PUT', `queues/${vhost}/jobs`, { durable: true })
       await operator.queue(`${vhost}.jobs`).declare({ ttlMs: 0 })
       await operator.queue(`${vhost}.jobs`).send('secret')
     }

@@ -187,7 +187,7 @@ export function largeState(size: number) {
       { queues: 'many.*', settings: { maxAttempts: 3 } },
       { queues: '#.none', settings: { maxAttempts: 3 } },
     ],
-    setPolicy: [{ policy: 'p', pattern: '^many\\.', definition: { 'max-length': 1e6 } }],
+    setPolicy: [{ policy: 'p', pattern: '^many\\.', amqpOnly: false, definition: { 'max-length': 1e6 } }],
     removePolicy: [{ policy: 'p' }],
     redrive: [{ queue: DEAD_LETTERS, to: 'target' }],
     setSchedule: [{ schedule: 's', everyMs: 100, topic: 'wide', message: 'AAEC' }],

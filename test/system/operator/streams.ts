@@ -32,6 +32,10 @@ export async function deleteRecords(world: World, site: Site, name = ORDERS): Pr
   site.ledgers.get(name)!.first = offset
   await world.retry(SUCCEEDS, () =>
     site.adapters().kafka.use(async (client) => {
+      // Kafka trims only what it has used.
+      const configs = [{ name: 'segment.jitter.ms', value: '0', configOperation: 0 }]
+      const resources = [{ resourceType: 2, resourceName: name, configs }]
+      succeeded((await client.call('IncrementalAlterConfigs', { resources })).responses[0]!)
       const { topics } = await client.call('DeleteRecords', { topics: [{ name, partitions: [{ offset }] }] })
       succeeded(topics[0]!.partitions[0]!)
     }),

@@ -30,6 +30,11 @@ const declare = onChannel((channel, { object }) => channel.assertQueue(object))
 const declareStream = onChannel((channel, { object }) => channel.assertQueue(object, STREAM))
 const declareExchange = onChannel((channel, { object }) => channel.assertExchange(object, 'fanout'))
 const bind = onChannel((channel, names) => channel.bindQueue(names.object, names.source, ''))
+/** AMQP deletes and purges only what an AMQP client has used. */
+const asOperator =
+  (run: Run): Setup =>
+  (root, names) =>
+    run(root, names, root)
 const remove = onChannel((channel, { object }) => channel.deleteQueue(object))
 
 export const amqpCalls: Calls = {
@@ -59,9 +64,9 @@ export const amqpCalls: Calls = {
     [queue, source, binding],
     onChannel((channel, names) => channel.unbindQueue(names.object, names.source, '')),
   ],
-  'queue.purge': [[queue], onChannel((channel, { object }) => channel.purgeQueue(object))],
-  'queue.delete': [[queue], remove],
-  'queue.delete of a stream': [[stream], remove],
+  'queue.purge': [[queue, asOperator(declare)], onChannel((channel, { object }) => channel.purgeQueue(object))],
+  'queue.delete': [[queue, asOperator(declare)], remove],
+  'queue.delete of a stream': [[stream, asOperator(declareStream)], remove],
   'exchange.declare': [[], declareExchange],
   'exchange.declare of an existing exchange': [[exchange], declareExchange],
   'exchange.declare with passive': [[exchange], onChannel((channel, { object }) => channel.checkExchange(object))],

@@ -60,7 +60,15 @@ const kinds: Readonly<Record<string, Kind>> = {
     ...queue,
     read: { ...paths.queueReads, ...paths.listReads },
     write: { ...paths.queueWrites, ...paths.namedWrites },
-    configure: { ...paths.queueDrains, ...denied({ 'Redis DEL': ({ user, name }) => user.redis.del(name) }) },
+    configure: {
+      ...paths.queueDrains,
+      ...denied({
+        'Redis DEL': async ({ user, root, name }) => {
+          await root.redis.multi().rpush(name, 'used').rpop(name).exec()
+          await user.redis.del(name)
+        },
+      }),
+    },
   },
   stream: {
     ...stream,

@@ -171,9 +171,19 @@ export const queueDrains = denied({
   purge: ({ user, name }) => user.sdk.queue(name).purge(),
   delete: ({ user, name }) => user.sdk.queue(name).delete(),
   remove: async ({ user, name }) => user.sdk.queue(name).remove((await user.sdk.queue(name).peek())[0]!.id),
-  'AMQP queue.purge': ({ user, name }) => onChannel(user, (channel) => channel.purgeQueue(name)),
-  'AMQP queue.delete': ({ user, name }) => onChannel(user, (channel) => channel.deleteQueue(name)),
-  'SQS PurgeQueue': ({ user, name }) => user.sqs.purgeQueue(url(name)),
+  // A protocol removes only what it has used, so the operator uses the queue through it first.
+  'AMQP queue.purge': async ({ user, root, name }) => {
+    await onChannel(root, (channel) => channel.assertQueue(name))
+    await onChannel(user, (channel) => channel.purgeQueue(name))
+  },
+  'AMQP queue.delete': async ({ user, root, name }) => {
+    await onChannel(root, (channel) => channel.assertQueue(name))
+    await onChannel(user, (channel) => channel.deleteQueue(name))
+  },
+  'SQS PurgeQueue': async ({ user, root, name }) => {
+    await root.sqs.tagQueue({ ...url(name), Tags: { used: 'yes' } })
+    await user.sqs.purgeQueue(url(name))
+  },
 })
 
 /** The paths that name a queue or a stream through AMQP's default exchange, or as a dead-letter target. */
@@ -350,11 +360,16 @@ export const lateStreamReads = denied(
 
 export const streamDrains = denied({
   delete: ({ user, name }) => user.sdk.stream(name).delete(),
-  'AMQP queue.delete': queueDrains['AMQP queue.delete']!,
-  'Kafka DeleteRecords': ({ user, name }) =>
-    user.kafka.call('DeleteRecords', { topics: [{ name, partitions: [{ partitionIndex: 0, offset: 1 }] }] }),
+  'AMQP queue.delete': async ({ user, root, name }) => {
+    await onChannel(root, (channel) => channel.assertQueue(name, { arguments: { 'x-queue-type': 'stream' } }))
+    await onChannel(user, (channel) => channel.deleteQueue(name))
+  },
+  'Kafka DeleteRecords': async ({ user, root, name }) => {
+    const configs = [{ name: 'segment.ms', value: '1000' }]
+    await root.kafka.call('AlterConfigs', { resources: [{ resourceType: 2, resourceName: name, configs }] })
+    return user.kafka.call('DeleteRecords', { topics: [{ name, partitions: [{ partitionIndex: 0, offset: 1 }] }] })
+  },
   'Redis XTRIM': ({ user, name }) => user.redis.xtrim(name, 'MAXLEN', 0),
-  'Redis DEL': ({ user, name }) => user.redis.del(name),
 })
 
 /** Makes `own` an exchange that passes its messages on to `amq.topic`. */
