@@ -6,7 +6,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import { type ControlCommand, isRemoval } from '../../wire/frames/control.ts'
-import type { DryRunResult, QueryRequest } from '../../wire/frames/queries.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { permissionProblem } from '../../wire/model/permissions/validation.ts'
@@ -16,6 +16,7 @@ import { encode } from '../../wire/values/msgpack.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { defined } from '../base/options.ts'
 import { untilSettingsApply } from '../queue/setting-checks.ts'
+import { checkCron } from '../schedule/check-cron.ts'
 import type { Session } from '../session.ts'
 import { type Plan, planImport } from './definition-plan.ts'
 import type { Row } from './definition-rows.ts'
@@ -26,11 +27,19 @@ import {
   readCluster,
   streamCommandOf,
 } from './definitions.ts'
+import { isPlannedBy } from './planned-commands.ts'
 import { namesStrategy, withoutUnchosen } from './unchosen-settings.ts'
 import { preventLockout } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
 type User = NonNullable<Definitions['users']>[number]
+
+type Timeouts = Pick<Settings, 'publishTimeoutMs'>
+
+interface Options extends ImportOptions {
+  /** Sends every command. A node imports that way for its HTTP clients, since a plan would fill its own heap. */
+  readonly skipsPlan?: boolean
+}
 
 /** One command of an import. `about` names the part of the definitions that it comes from, for error messages. */
 interface Part {
@@ -47,7 +56,7 @@ const QUERY_BYTES_MAX = 256 * 1024
 export async function diffDefinitions(
   definitions: Definitions,
   session: Session,
-  settings: Settings,
+  settings: Timeouts,
   options: ImportOptions,
 ): Promise<DefinitionsDiff> {
   const { plan, check } = await prepare(definitions, session, settings, { ...options, dryRun: true }, true)
@@ -60,11 +69,11 @@ export async function diffDefinitions(
 export async function importDefinitions(
   definitions: Definitions,
   session: Session,
-  settings: Settings,
-  options: ImportOptions,
+  settings: Timeouts,
+  options: Options,
 ): Promise<void> {
   const { signal, prune = [] } = options
-  const { stages, logins, check } = await prepare(definitions, session, settings, options, prune.length > 0)
+  const { stages, logins, skipped, check } = await prepare(definitions, session, settings, options, prune.length > 0)
   await check()
   if (options.dryRun) return
   const send = async ({ about, command }: Part) => {
@@ -77,19 +86,22 @@ export async function importDefinitions(
       throw new MeshError(cause.code, message, { outcome: 'unknown', cause })
     })
   }
+  // The client's subscriptions expect the messages of each binding that it imports, also of one that was there.
+  for (const { command } of skipped)
+    if (command.type === 'bind') await session.ownBindings.add(command.queue, command.pattern, async () => {})
   for (const stage of stages) for (const group of groupsOf(stage, () => 0)) await Promise.all(group.map(send))
   await Promise.all(logins.map(send))
 }
 
 /**
- * Builds the commands of an import, and begins the dry run that `check` completes. With `isExact`, it rejects unless
- * the cluster would follow the definitions afterwards. Otherwise it makes a plan only for `onPlan`.
+ * Builds the commands of an import, which `check` tries in a dry run. With `isExact`, it rejects unless the cluster would
+ * follow the definitions afterwards. A user who may not read the cluster's definitions has no plan, and sends them all.
  */
 async function prepare(
   given: Definitions,
   session: Session,
-  settings: Settings,
-  { signal, prune = [], onPlan, dryRun: isDryRun }: ImportOptions,
+  settings: Timeouts,
+  { signal, prune = [], onPlan, dryRun: isDryRun, skipsPlan }: Options,
   isExact: boolean,
 ) {
   const badPattern = permissionProblem('queues', prune)
@@ -98,18 +110,20 @@ async function prepare(
   if (first !== undefined) await preventLockout(session, withTrustMap(first), signal)
   const names = [...(given.queues ?? []), ...(given.settings ?? [])].flatMap((each) => Object.keys(each.settings ?? {}))
   await untilSettingsApply(session, [...new Set(names)], settings.publishTimeoutMs, signal)
-  await checkCronRules(given, session, signal)
-  const dryRunQuery: DryRunQuery = (query) => session.requests.query('dryRun', query, { signal })
   // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined
     throw error
   }
-  const readsCluster = isExact || onPlan || namesStrategy(given)
-  const cluster = readsCluster ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
-  const begun = await dryRunQuery({ consistent: true }).catch(optionalUnless(isDryRun || isExact))
+  // The query that ends a dry run also says who the client is.
+  const importer = await inTurn(session, () =>
+    session.requests.query('dryRun', { offset: 0, consistent: true }, { signal }),
+  ).catch(optionalUnless(isDryRun || isExact))
+  const wantsPlan =
+    isExact || onPlan || namesStrategy(given) || (importer?.logins !== undefined && !isDryRun && !skipsPlan)
+  const cluster = wantsPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
   const wanted = withoutUnchosen(given, cluster?.definitions)
-  const plan = cluster && planImport(wanted, cluster, prune, begun ?? { user: '' })
+  const plan = cluster && planImport(wanted, cluster, prune, importer ?? { user: '' })
   if (plan !== undefined) {
     const { changes, problems, warnings } = plan
     if (isExact && problems.length > 0)
@@ -124,6 +138,9 @@ async function prepare(
   if (prefixes) setup.push({ about: 'the in-memory prefixes', command: { type: 'setResidentPrefixes', prefixes } })
   for (const pattern of definitions.protected ?? [])
     setup.push({ about: `the protected pattern '${pattern}'`, command: { type: 'protect', pattern } })
+  // The plan leaves out what an import cannot do, which the cluster must get to refuse.
+  const isPlanned = plan?.problems.length === 0 ? isPlannedBy(plan.changes, cluster!) : () => true
+  const isSent = ({ command }: Part) => isPlanned(command)
   const [deletions = [], removals = []] = isExact ? removalStages(plan!, cluster!.definitions) : []
   const isOfUser = ({ command }: Part) => 'user' in command
   // Sort admins first. Creating the first user ends anonymous access, so that user must be an admin. For the same
@@ -131,14 +148,22 @@ async function prepare(
   // remove its permissions or end its connection.
   const sorted = users.toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
   const logins = [
-    ...sorted.filter(({ user }) => user !== begun?.user).map(userPart),
+    ...sorted
+      .filter(({ user }) => user !== importer?.user)
+      .map(userPart)
+      .filter(isSent),
     ...removals.filter(isOfUser),
-    ...sorted.filter(({ user }) => user === begun?.user).map(userPart),
+    ...sorted
+      .filter(({ user }) => user === importer?.user)
+      .map(userPart)
+      .filter(isSent),
   ]
   // Remove only after everything was added, so that a message always finds the old binding or the new one.
-  const stages = [setup, deletions, removals.filter((part) => !isOfUser(part))]
-  const check = async () => begun && (await dryRun([...stages.flat(), ...logins], dryRunQuery))
-  return { plan, stages, logins, check }
+  const stages = [setup.filter(isSent), deletions, removals.filter((part) => !isOfUser(part))]
+  const parts = [...stages.flat(), ...logins]
+  await checkCronRules(parts, session, signal)
+  const check = async () => importer && parts.length > 0 && (await dryRun(parts, session, signal))
+  return { plan, stages, logins, skipped: setup.filter((part) => !isSent(part)), check }
 }
 
 /** The kinds that pruning removes, each before those that it may refer to. */
@@ -160,16 +185,25 @@ const REMOVAL_ORDER = [
  * Returns the removals in two stages. The first deletes the queues and streams, which fails if a message has arrived
  * since the dry run. The second then does not begin, so such a queue keeps its bindings, overrides and policies.
  */
-function removalStages({ removed, definitions }: Plan, { queues = [] }: Definitions): Part[][] {
+function removalStages(
+  { removed, definitions }: Plan,
+  { queues = [], exchanges: present = [] }: Definitions,
+): Part[][] {
   const places = new Map<unknown, number>([...deadLetterQueuesFirst(queues)].map((queue, place) => [queue, place]))
-  const rows = removed.toSorted(
-    (a, b) =>
-      REMOVAL_ORDER.indexOf(a.kind) - REMOVAL_ORDER.indexOf(b.kind) ||
-      (places.get(b.item) ?? 0) - (places.get(a.item) ?? 0),
-  )
   const deleted = new Set<unknown>(
-    rows.flatMap(({ kind, name }) => (kind === 'queue' || kind === 'stream' ? name : [])),
+    removed.flatMap(({ kind, name }) => (kind === 'queue' || kind === 'stream' ? name : [])),
   )
+  // A deletion takes its bindings along, but only suspends the subscriptions of an adapter's exchange.
+  const ofAdapters = new Set<unknown>(present.flatMap(({ exchange, protocol }) => (protocol ? exchange : [])))
+  const goesAlong = ({ kind, name, fields }: Row) =>
+    kind === 'binding' && deleted.has(name) && !ofAdapters.has(fields.exchange)
+  const rows = removed
+    .filter((row) => !goesAlong(row))
+    .sort(
+      (a, b) =>
+        REMOVAL_ORDER.indexOf(a.kind) - REMOVAL_ORDER.indexOf(b.kind) ||
+        (places.get(b.item) ?? 0) - (places.get(a.item) ?? 0),
+    )
   // A schedule would send to a deleted queue, and an override prevents the deletion of its dead-letter queue.
   const isEarly = ({ kind, fields }: Row) =>
     ['schedule', 'queue', 'stream'].includes(kind) || deleted.has(fields['settings.deadLetter'])
@@ -192,24 +226,41 @@ function limitParts({ limits = {} }: Definitions, areRaised: boolean): Part[] {
     .map(([limit, value]) => ({ about: `the limit '${limit}'`, command: { type: 'setLimit', limit, value } }))
 }
 
-type DryRunQuery = (query: QueryRequest<'dryRun'>) => Promise<DryRunResult>
+const turns = new WeakMap<Session, Promise<unknown>>()
+
+/** A node keeps one dry run for each session, so those of a client take turns. */
+function inTurn<T>(session: Session, run: () => Promise<T>): Promise<T> {
+  const turn = (turns.get(session) ?? Promise.resolve()).then(run, run)
+  turns.set(session, turn)
+  return turn
+}
 
 /**
  * Has the node apply the import's commands to a copy of the configuration. Rejects with the error of the first command
  * that the cluster would reject.
  */
-async function dryRun(parts: readonly Part[], dryRunQuery: DryRunQuery): Promise<void> {
+function dryRun(parts: readonly Part[], session: Session, signal: AbortSignal | undefined): Promise<void> {
+  const query = (fields: QueryRequest<'dryRun'>) => session.requests.query('dryRun', fields, { signal })
   const encoded = parts.map(({ command }) => encode(command))
-  let offset = 0
-  for (const commands of groupsOf(encoded, ({ length }) => length)) {
-    const { refused } = await dryRunQuery({ commands, offset })
-    if (refused !== undefined) {
-      const { about, command } = parts[offset + refused.position]!
-      throw new MeshError(refused.code, `nothing was imported: ${about}: ${withAdvice(refused.message, command)}`)
+  return inTurn(session, async () => {
+    let offset = 0
+    try {
+      await query({ consistent: true })
+      for (const commands of groupsOf(encoded, ({ length }) => length)) {
+        const { refused } = await query({ commands, offset })
+        if (refused !== undefined) {
+          const { about, command } = parts[offset + refused.position]!
+          throw new MeshError(refused.code, `nothing was imported: ${about}: ${withAdvice(refused.message, command)}`)
+        }
+        offset += commands.length
+      }
+    } catch (error) {
+      // The node frees its copy at once, also after an abort. If this query is lost, it does so after a while.
+      session.requests.query('dryRun', { offset: 0 }, {}).catch(() => {})
+      throw error
     }
-    offset += commands.length
-  }
-  await dryRunQuery({ offset })
+    await query({ offset })
+  })
 }
 
 /**
@@ -238,23 +289,18 @@ function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generato
   if (group.length > 0) yield group
 }
 
-/**
- * Has the node validate the cron expression of each schedule. The state machine would store any expression, so the dry
- * run does not reject an invalid one.
- */
+/** The dry run does not reject an invalid cron expression or time zone. */
 async function checkCronRules(
-  { schedules = [] }: Definitions,
-  { requests }: Session,
+  parts: readonly Part[],
+  session: Session,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  for (const { schedule, cron, timeZone } of schedules) {
-    if (cron === undefined) continue
-    await requests
-      .query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
-      .catch((error: unknown) => {
-        if (!(error instanceof MeshError)) throw error
-        throw new MeshError(error.code, `nothing was imported: the schedule '${schedule}': ${error.message}`)
-      })
+  for (const { about, command } of parts) {
+    if (command.type !== 'setSchedule') continue
+    await checkCron(session, command, signal).catch((error: unknown) => {
+      if (!(error instanceof MeshError)) throw error
+      throw new MeshError(error.code, `nothing was imported: ${about}: ${error.message}`)
+    })
   }
 }
 

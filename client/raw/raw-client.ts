@@ -11,6 +11,9 @@ import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { readDefinitions } from '../admin/definition-schema.ts'
+import type { Definitions } from '../admin/definitions.ts'
+import { importDefinitions } from '../admin/import-definitions.ts'
 import { sleep, within } from '../base/timeouts.ts'
 import { Client } from '../client.ts'
 import type { ReceivedMessage, SqsReceiveOptions } from '../consume/sqs-receives.ts'
@@ -81,6 +84,12 @@ export class RawClient {
   /** Resolves when this machine version is in force. Rejects with Unsupported at the command deadline. */
   async require(version: number, feature: string): Promise<void> {
     await this.#session.machineVersion.until(version, feature, this.#context.commandTimeoutMs)
+  }
+
+  /** Imports without a plan, which would take as much of the node's heap as all definitions of the cluster. */
+  importDefinitions(definitions: Definitions): Promise<void> {
+    const timeouts = { publishTimeoutMs: this.#context.commandTimeoutMs }
+    return importDefinitions(readDefinitions(definitions), this.#session, timeouts, { skipsPlan: true })
   }
 
   get idPrefix(): string {

@@ -7,6 +7,7 @@ import { defined } from '../base/options.ts'
 import { awaitValidation } from '../message/schema.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
+import { checkCron } from './check-cron.ts'
 import { readSchedule, type Schedule, type ScheduleMessage, type ScheduleRule, scheduleOf } from './schedule.ts'
 
 type Signal = AbortSignal | undefined
@@ -21,13 +22,11 @@ export class Schedules {
   }
 
   async set(id: string, rule: ScheduleRule, message: ScheduleMessage, signal: Signal): Promise<void> {
-    const { clock, publisher, requests } = this.#session
+    const { clock, publisher } = this.#session
     const { definition, validation } = readSchedule(id, rule, message)
     const deadlineMs = clock.now() + this.#timeoutMs
     if (validation !== undefined) await awaitValidation(validation, clock, this.#timeoutMs, signal)
-    const { cron, timeZone } = definition
-    // Have the node check that the cron expression is valid and ever due. The state machine would store any text.
-    if (cron !== undefined) await requests.query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
+    await checkCron(this.#session, definition, signal)
     await publisher.command({ type: 'setSchedule', ...definition }, deadlineMs - clock.now(), undefined, signal)
   }
 

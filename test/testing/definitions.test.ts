@@ -1,6 +1,6 @@
 /** The diff, pruning and validation of definitions, through the SDK. */
 import { readFileSync } from 'node:fs'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { definitionsSchema } from '../../client/admin/definition-schema.ts'
 import { Client } from '../../client/client.ts'
 import type { Definitions, DefinitionsDiff, Policy } from '../../client/index.ts'
@@ -160,8 +160,8 @@ describe('pruning', () => {
   it('keeps a queue with its binding and override if a message arrives after the dry run', async () => {
     await admin.importDefinitions({ settings: [{ queues: 'shop.late', settings: { ttlMs: 9e8 } }] })
     await client.queue('shop.late').declare()
-    await client.queue('source').declare({ deadLetter: { topic: 'dead' } })
     await client.queue('shop.late').bind('dead')
+    await client.queue('source').declare({ deadLetter: { topic: 'dead' } })
     await client.queue('source').send('late')
     // The import's new limit makes the message a dead letter before its override ends the route, which the dry run cannot foresee.
     const settings = { maxLength: 0, overflow: 'drop-oldest' } as const
@@ -287,4 +287,61 @@ it.each([
 it("The published schema is the one that validates (renew it with 'meshmq definitions schema')", () => {
   const published = readFileSync(new URL('../../docs/reference/definitions.schema.json', import.meta.url), 'utf8')
   expect(JSON.parse(published)).toEqual(JSON.parse(definitionsSchema()))
+})
+
+describe('an import among many queues', () => {
+  const queues = Array.from({ length: 30 }, (_, i) => ({
+    queue: `shop.q${i}`,
+    settings: { maxAttempts: 5 },
+    bindings: [`to.${i}`],
+    boundTo: [{ exchange: 'amq.direct', key: `k${i}` }],
+  }))
+  /** Returns the commands that the client sends, and those that it has the node try. */
+  async function sentBy(run: () => Promise<unknown>) {
+    const { publisher, requests } = Client.sessionOf(client)
+    const [commands, queries] = [vi.spyOn(publisher, 'command'), vi.spyOn(requests, 'query')]
+    await run()
+    const sent = commands.mock.calls.map(([{ type }]) => type)
+    const tried = queries.mock.calls.flatMap(([, fields]) => (fields as { commands?: [] }).commands ?? []).length
+    vi.restoreAllMocks()
+    return { sent, tried }
+  }
+  beforeEach(() => admin.importDefinitions({ queues }))
+
+  it.each([[[]], [prune]])('sends only the changes of its plan (prune: %j)', async (patterns) => {
+    const [first, second, ...rest] = queues
+    const file = {
+      queues: [{ ...first!, settings: { maxAttempts: 9 } }, { ...second!, bindings: ['to.1', 'new'] }, ...rest],
+    }
+    const importing = () => admin.importDefinitions(file, { prune: patterns })
+    expect(await sentBy(importing)).toEqual({ sent: ['configureQueue', 'bind'], tried: 2 })
+    expect(await sentBy(importing)).toEqual({ sent: [], tried: 0 })
+  })
+
+  it('does not unbind the queue that it prunes', async () => {
+    const { sent } = await sentBy(() => admin.importDefinitions({ queues: queues.slice(1) }, { prune }))
+    expect(sent).toEqual(['deleteQueue'])
+  })
+
+  it('may be checked several times at once', async () => {
+    const files = [1, 2, 3].map((count) => ({
+      queues: Array.from({ length: 90 * count }, (_, i) => ({ queue: `new${i}` })),
+    }))
+    const diffs = await Promise.all(files.map((file) => admin.diffDefinitions(file)))
+    expect(diffs.map(({ changes }) => changes.length)).toEqual([90, 180, 270])
+  })
+})
+
+it('A new schedule cannot have an abbreviation as its time zone, but a stored one keeps it', async () => {
+  const [cron, message] = ['0 9 1 7 *', 'AAE=']
+  const set = (id: string, timeZone: string) => client.schedule(id, { cron, timeZone }, { topic: 'reports' })
+  for (const timeZone of ['BST', 'ist']) await expect(set('new', timeZone)).rejects.toThrow('ambiguous abbreviation')
+  await expectRefusal(
+    { schedules: [{ schedule: 'new', cron, timeZone: 'BST', topic: 'reports', message }] },
+    'ambiguous',
+  )
+  for (const timeZone of ['Europe/London', 'CET', 'utc']) await set('new', timeZone)
+  await command({ type: 'setSchedule', schedule: 'old', cron, timeZone: 'BST', topic: 'reports', message })
+  await set('old', 'BST')
+  expect(new Date((await client.getSchedule('old'))!.dueAt!).getUTCHours()).toBe(3)
 })

@@ -63,7 +63,7 @@ export const areas: readonly Area[] = [
     folder: 'client',
     may: words('wire ws'),
     layers: words(
-      'tracing base connection message publish consume subscribe request session.ts queue stream admin schedule client.ts link . raw',
+      'tracing base connection message publish consume subscribe request session.ts queue stream schedule admin client.ts link . raw',
     ),
     packages: {
       ws: ['client/connection/ws-socket.ts'],

@@ -314,7 +314,7 @@ export interface DryRunResult {
   readonly user: string
   /**
    * The credentials that keep the client logged in, as an export has them: trust rules, the hash of a password or token,
-   * or an access key's id. Only an admin gets them, in the answer that begins the dry run.
+   * or an access key's id. Only an admin gets them, in the answer to a query without commands.
    */
   readonly logins?: readonly string[]
   /** The first command that the cluster would reject, by its position in the query. */

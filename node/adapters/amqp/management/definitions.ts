@@ -73,7 +73,7 @@ export async function importFile(call: Call, json: Call['body'], vhost?: string)
   const others = current.users?.filter(({ rights }) => !rights?.admin)
   await addPatterns(call, others, translated.users)
   const known = new Set(current.users?.map(({ user }) => user))
-  await admin.importDefinitions({ ...translated, users: translated.users.filter(({ user }) => !known.has(user)) })
+  await call.raw.importDefinitions({ ...translated, users: translated.users.filter(({ user }) => !known.has(user)) })
   if (added.length === 0) return omissions
   // The new virtual hosts now exist. Adjust the permission patterns of the remaining users to them: admins, and users
   // who were granted wildcards during the import.
