@@ -28,11 +28,11 @@ import {
   storeMax,
 } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, holderOf, remember, retainsId } from '../delivery/dedup.ts'
-import { delayedRoute } from '../delivery/delayed-exchanges.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
 import { applyFlow } from '../flows/apply.ts'
 import { createDelayQueue } from '../lifecycle/delay-queues.ts'
+import { delayedRoute } from '../lifecycle/delayed-exchanges.ts'
 import { applyPipeline, applyProduce } from '../protocols.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'

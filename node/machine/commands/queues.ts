@@ -18,12 +18,12 @@ import { limitOf } from '../base/rules.ts'
 import { settingText } from '../base/setting-text.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { moveCursor } from '../delivery/groups.ts'
-import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { recordAuthor } from '../lifecycle/authors.ts'
 import { endConsumer, purgeDetached } from '../lifecycle/consumers.ts'
 import { deletionRejection, releaseRefusedSources, sourceNames } from '../lifecycle/dead-letter-targets.ts'
+import { pauseQueue, resumeQueue } from '../lifecycle/pause.ts'
 import { countUse, keepList } from '../lifecycle/queue-expiry.ts'
 import {
   bind,

@@ -1,9 +1,9 @@
-/** Creates the queue in which the messages of delayed exchanges wait (delivery/delayed-exchanges.ts). */
+/** Creates the queue in which the messages of delayed exchanges wait (delayed-exchanges.ts). */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { DELAY_BIT } from '../../../wire/message/attributes.ts'
-import { delayQueueFor } from '../delivery/delayed-exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applySettings } from './apply-settings.ts'
+import { delayQueueFor } from './delayed-exchanges.ts'
 import { updateDeclared } from './policies.ts'
 import { createQueue } from './queues.ts'
 

@@ -10,7 +10,6 @@ import { messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import { holdsRange } from '../base/ranges.ts'
 import { expire } from '../delivery/dead-letters.ts'
-import { endDelay } from '../delivery/delayed-exchanges.ts'
 import { removeDelivered } from '../delivery/end-delivery.ts'
 import { finishJobs, trackJobs } from '../delivery/job-tracking.ts'
 import { afterChange, rangeOfHandle, removeWaiting, type Waiting } from '../delivery/waiting.ts'
@@ -18,6 +17,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { recordIfFilled } from '../state/record-creation.ts'
 import { type Consumer, currentAttachment, type Queue } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
+import { endDelay } from './delayed-exchanges.ts'
 
 /** A message that was found in a queue, with the state that it is in. The object is valid until the queue changes. */
 export type Located =

@@ -11,6 +11,7 @@ import { DELAY_QUEUE, isDelayQueue } from '../../../wire/model/names.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import { freshMetadata } from '../backlog/message-metadata.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
+import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
 import { SENT_CHARS_MAX, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isDefaultExchange, routeExchange } from '../routing/exchanges.ts'
 import { isStored } from '../routing/streams.ts'
@@ -18,7 +19,6 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, type Queue, type Route, type State } from '../state/state.ts'
-import { enqueue, enqueueDelayed } from './enqueue.ts'
 
 /**
  * Returns the name of the queue in which a message waits, or undefined if it is routed at once. That includes a message

@@ -3,8 +3,8 @@
  * with their consumers.
  */
 
+import { markDirty, watchRemoval } from '../delivery/dispatch.ts'
 import type { Queue, State } from '../state/state.ts'
-import { markDirty, watchRemoval } from './dispatch.ts'
 
 /** Pauses the queue for `forMs`, or until it is resumed. Replaces the end time of a running pause. */
 export function pauseQueue({ timers, timeMs }: State, queue: Queue, forMs: number | undefined): void {
