@@ -99,7 +99,7 @@ describe('a topic', () => {
     expect((await stream.stats()).retention).toEqual({ bytes: 5_000 })
     await stream.setRetention({ ageMs: DAY_MS, count: 7 })
     expect(await change(client, topic, 'min.insync.replicas', null, 1)).toBe(0)
-    expect(await configsOf(client, topic)).toEqual({ 'retention.ms': `${DAY_MS}`, 'retention.bytes': '-1' })
+    expect(await configsOf(client, topic)).toEqual({ 'retention.ms': `${DAY_MS}` })
     expect((await stream.stats()).retention).toEqual({ ageMs: DAY_MS, count: 7 })
   })
 
