@@ -49,7 +49,7 @@ export interface BackupSourceOptions {
     reach(index: LogIndex): Promise<void>
   }
   readonly appliedIndex: () => LogIndex
-  readonly machine: Pick<Machine, 'definitions' | 'bucket'>
+  readonly machine: Pick<Machine, 'definitions' | 'bucket' | 'restoredAtMs'>
 }
 
 interface Pin extends CheckpointPin {
@@ -163,6 +163,7 @@ export class BackupSource {
     const body = encodeInfo(mark, {
       chunks,
       madeAtMs: pin.madeAtMs,
+      restoredAtMs: this.#options.machine.restoredAtMs,
       release,
       ...(refers && { refers, objectsChecked: true }),
     })

@@ -72,7 +72,11 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
     part.add(type, body)
     return flush()
   }
-  const marks = { ...(refers && { refers }), ...(options.isLogCut && { logCut: true as const }) }
+  const marks = {
+    restoredAtMs: machine.restoredAtMs,
+    ...(refers && { refers }),
+    ...(options.isLogCut && { logCut: true as const }),
+  }
   yield encodeHead(machine.streams.totals.segments > 0, refers, included.some(isOffloaded))
   yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release, ...marks })])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])

@@ -82,6 +82,9 @@ function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
   return Math.max(timeMs, wallMs, clockMs) > Number.MAX_SAFE_INTEGER
 }
 
+/** The lowest index at which the log of a restored cluster begins (node/backup/contents.ts). */
+const RESTORED_INDEX_MIN = 2 ** 31
+
 export class Machine {
   readonly #group: number
   #state = createState()
@@ -119,6 +122,7 @@ export class Machine {
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
     // Do not record term 0, which marks the synthetic entries that `leaveCluster` applies outside of any log.
     if (state.rules.recordsTerms && term > 0) recordEntry(state.terms, term, index, state.wallMs)
+    if (state.restoredAtMs === 0) state.restoredAtMs = state.wallMs
     const context = new ApplyContext(state, index)
     context.spareIds = limits.entryFramesMax - entry.frames
     this.#lastStep = context
@@ -159,6 +163,10 @@ export class Machine {
   /** The limits that operators can set, with their present use. */
   limits(): LimitUsage[] {
     return limitUsageOf(this.#state)
+  }
+
+  get restoredAtMs(): number | undefined {
+    return this.#state.restoredAtMs
   }
 
   get lastBackupMs(): number | undefined {
@@ -204,6 +212,9 @@ export class Machine {
     if (state.rules.resumesFlows && !previous.resumesFlows) reopenReturnedJobs(state)
     if (state.rules.hasResidentKeys && !previous.hasResidentKeys) raiseDefaultLimits(state)
     if (state.rules.sparesOtherProtocols && !previous.sparesOtherProtocols) restrictExistingPolicies(state)
+    // Earlier versions have not recorded a restore. So any log that is long enough counts as restored.
+    if (state.rules.recordsRestores && !previous.recordsRestores && state.appliedIndex >= RESTORED_INDEX_MIN)
+      state.restoredAtMs = state.wallMs
     if (!previous.sharesKeyNames) markSharedNames(state)
     if (state.rules.refusesLockOuts) for (const { partitions } of state.streams.values()) partitions[0]!.checkIdsLeft()
     const changesKeyOrder = state.rules.receivesIgnoreKeyOrder && !previous.receivesIgnoreKeyOrder
@@ -368,6 +379,7 @@ export class Machine {
     state.bucket.leaveFolder()
     // The new cluster's last backup is the one that it is restored from. So the alert fires if backups do not resume.
     if (state.rules.recordsBackups) state.lastBackupMs = clockMs
+    if (state.rules.recordsRestores) state.restoredAtMs = 0
     state.downtime.isRestored = Number.isFinite(state.downtime.clockOffsetMs)
     for (const stream of state.streams.values()) stream.epoch = index
     if (state.rules.keepsTopicIds) for (const stream of state.streams.values()) stream.origin ||= clusterId

@@ -1,10 +1,12 @@
 /** `meshmq backup` to a folder and to a bucket, `--keep`, the recorded time, and `meshmq restore` from a bucket. */
-import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
+import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { fails, hangs, startMultipartStore, works } from '../bucket/multipart-store.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
+import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { CliProcess, runCli } from './run-cli.ts'
@@ -73,6 +75,30 @@ it('--keep reports a backup that it cannot delete, deletes the others, and succe
   expect(stderr).toContain('AccessDenied')
   expect([...objects.keys()].map((key) => `s3://acme/${key}`)).toEqual([...notDeleted, file])
 })
+
+it.each([MACHINE_VERSION_MIN, MACHINE_VERSION])(
+  '--keep spares a cluster that was restored from the same backup of version %d',
+  async (version) => {
+    const { cli } = await setUp(1, { machineVersionMax: version })
+    const [original, folder] = [path.join(testFolder(), 'original'), path.join(testFolder(), 'all', path.sep)]
+    await cli('backup', original)
+    const copy = closeAfterTest(await LoopbackMesh.prepare({}, 1))
+    const backup = async (...from: string[]) =>
+      path.basename(JSON.parse((await cli('backup', folder, '--keep', '1', '--json', ...from)).stdout).file)
+    const restoreAndBackUp = async () => {
+      rmSync(copy.dataDir('n1'), { recursive: true, force: true })
+      await cli('restore', original, '--id', 'n1', '--cluster', `n1=${copy.url('n1')}`, '--data', copy.dataDir('n1'))
+      await (await copy.startNode('n1')).ready()
+      await eventually(async () => (await requestUpgrade(copy.url('n1'))).ok)
+      await backup('--server', copy.url('n1'))
+      await copy.stopNode('n1')
+      // The stopped node continues the series of its cluster.
+      return backup('--data', copy.dataDir('n1'))
+    }
+    const kept = [await restoreAndBackUp(), await restoreAndBackUp()]
+    expect(readdirSync(folder).sort()).toEqual(kept)
+  },
+)
 
 it('a folder is created, and loses the temporary files of killed backups', async () => {
   const { cli, nameOf } = await setUp()

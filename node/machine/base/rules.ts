@@ -72,6 +72,8 @@ const firstVersions = {
   hasTrustRules: 9,
   /** The state has the time of the last backup. A restored cluster begins with the time of its backup. */
   recordsBackups: 9,
+  /** A restored cluster records when it began, which tells it from others that were restored from the same backup. */
+  recordsRestores: 10,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
   /**
@@ -462,6 +464,8 @@ const firstVersions = {
   acceptsPackedDeletions: 9,
   /** Streams in memory have consumer groups, and a conversion moves the Redis groups of a stream with it. */
   hasResidentGroups: 9,
+  /** The `entries-read` of a group in memory leaves out the entries that were deleted or trimmed ahead of the group. */
+  countsRemovedAhead: 10,
   /** A command may have `deadlineMs`, and is refused if the cluster's clock has passed that time. */
   refusesLateCommands: 10,
   /** A new virtual host is denied to the users whose wildcards stand for `/` (`isLimitedToKnownHosts`). */

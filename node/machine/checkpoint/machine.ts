@@ -4,7 +4,7 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-ve
 import { LIMIT_NAMES, type LimitName, limitProblem } from '../../../wire/model/cluster-limits.ts'
 import { TERMS_KEPT_MAX } from '../../../wire/model/links/term-history.ts'
 import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
-import { integer, oneOf, real, text } from './columns.ts'
+import { integer, oneOf, optional, real, since, text } from './columns.ts'
 import { CHECKPOINT_VERSION } from './format/chunk.ts'
 import type { ChunkWriter } from './format/chunk-writer.ts'
 import { addNew, ensure, present } from './format/errors.ts'
@@ -101,10 +101,12 @@ export const machineSections = {
     },
   }),
   lastBackup: table({
-    columns: { atMs: real },
-    rows: ({ state }) => (state.lastBackupMs === undefined ? [] : [{ atMs: state.lastBackupMs }]),
-    restore({ atMs }, { state }) {
+    columns: { atMs: optional(real, -1), restoredAtMs: since(10, optional(real, -1), undefined) },
+    rows: ({ state: { lastBackupMs: atMs, restoredAtMs } }) =>
+      (atMs ?? restoredAtMs) === undefined ? [] : [{ atMs, restoredAtMs }],
+    restore({ atMs, restoredAtMs }, { state }) {
       state.lastBackupMs = atMs
+      state.restoredAtMs = restoredAtMs
     },
   }),
   memoryLevels: table({

@@ -229,6 +229,8 @@ export class State {
   protectedPatterns: readonly string[] = []
   /** The wall-clock time of the last successful backup. */
   lastBackupMs: number | undefined
+  /** The wall-clock time of a restored cluster's first entry, or 0 before it. Undefined if it was not restored. */
+  restoredAtMs: number | undefined
   readonly downtime = new Downtime()
   readonly policies = new Policies()
   /** The timer that applies policy changes to the queues, streams and exchanges in `policies.pending`. */

@@ -100,6 +100,8 @@ export function copyGroups(state: State, stream: Stream, value: StreamValue, met
     group.lastId = passedId > lastId ? passedId : lastId
     group.read = progress.read
     group.missed = missedAt(partition, progress, offset)
+    if (state.rules.countsRemovedAhead && offset !== undefined)
+      group.removedAhead = Math.max(0, value.added - (value.size - passed) - partition.storedBelow(offset))
     for (const { name, seenMs, activeMs, pending } of consumers.values()) {
       const consumer = decode(name)
       group.touch(consumer, seenMs, activeMs)

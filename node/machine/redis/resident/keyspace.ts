@@ -135,6 +135,10 @@ export class TransactionKeyspace implements Keyspace {
     return this.#state.rules.hasResidentGroups
   }
 
+  get countsRemovedAhead(): boolean {
+    return this.#state.rules.countsRemovedAhead
+  }
+
   get hasRunScript(): boolean {
     return this.#scriptRuns.length > 0
   }
