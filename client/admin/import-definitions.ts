@@ -29,7 +29,7 @@ import {
 } from './definitions.ts'
 import { isPlannedBy } from './planned-commands.ts'
 import { namesStrategy, withoutUnchosen } from './unchosen-settings.ts'
-import { preventLockout } from './users.ts'
+import { preventLockout, untilRulesApply } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
 type User = NonNullable<Definitions['users']>[number]
@@ -110,6 +110,8 @@ async function prepare(
   if (first !== undefined) await preventLockout(session, withTrustMap(first), signal)
   const names = [...(given.queues ?? []), ...(given.settings ?? [])].flatMap((each) => Object.keys(each.settings ?? {}))
   await untilSettingsApply(session, [...new Set(names)], settings.publishTimeoutMs, signal)
+  const rules = given.users?.flatMap(({ trust = [] }) => trust) ?? []
+  await untilRulesApply(session, rules, settings.publishTimeoutMs, signal)
   // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined

@@ -1,6 +1,7 @@
 /** Manages the users of the cluster: their credentials, permissions and quotas. */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
@@ -14,7 +15,7 @@ import {
 } from '../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
-import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
+import { FIRST_CERTIFICATE_CLAIMS, issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
@@ -92,6 +93,17 @@ function checkPermissions({ accessKeys, trust, rights, denied, quotas }: Limits)
   }
 }
 
+/** Waits until the cluster's machine version knows the claims of these valid trust rules. */
+export async function untilRulesApply(
+  { machineVersion }: Session,
+  rules: readonly string[],
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (rules.every((rule) => trustProblem(rule, true, FIRST_CERTIFICATE_CLAIMS) === undefined)) return
+  await machineVersion.until(featureVersions.authorityClaims, "the claims 'o', 'ou' and 'ca'", timeoutMs, signal)
+}
+
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
   const signal = rejectUnknown('users', options)
   return (await session.requests.query('users', { consistent: true }, { signal })).users
@@ -126,6 +138,7 @@ export async function setUser(
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = rejectUnknown('setUser', options)
+  await untilRulesApply(session, Object.keys(defined(trust ?? {})), settings.publishTimeoutMs, signal)
   await preventLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : session.requests.query(what, { secret }, { signal })

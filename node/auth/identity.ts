@@ -10,7 +10,7 @@ const SHOWN_CHARS_MAX = 255
 export interface VerifiedIdentity extends Identity {
   /** The token's `exp`, or the end of the certificate, in milliseconds since 1970. */
   readonly expiresAtMs: number
-  /** The token's `sub`, or the certificate's subject. */
+  /** The token's `sub`, or the certificate's subject and alternative names. */
   readonly subject?: string | undefined
 }
 

@@ -36,6 +36,16 @@ it('logs the SDK in as the user that trusts the certificate', async () => {
   expect(JSON.stringify(await admin.connections())).toContain('certificate:CN=billing')
 })
 
+it('names a certificate by its URI, and lets a rule require its CA', async () => {
+  const uri = 'spiffe://acme.example/shop/billing'
+  const { admin, logIn } = await start(`certificate:ca=partners&uri=${uri}`)
+  const workload = await issue('workload', { by: clients, altNames: [{ type: 'url', value: uri }] })
+  await expect(logIn(workload)).rejects.toMatchObject({ code: 'Unauthorized' })
+  await admin.setUser('billing', { trust: { [`certificate:ca=clients&uri=${uri}`]: true } })
+  await logIn(workload)
+  expect(JSON.stringify(await admin.connections())).toContain(`certificate:URI:${uri}, CN=workload`)
+})
+
 it("refuses a member's certificate, an untrusted one, and a wrong token beside a good one", async () => {
   const { logIn } = await start()
   const stranger = await issue('stranger', { by: clients })

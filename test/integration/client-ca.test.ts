@@ -71,19 +71,43 @@ describe("a client's certificate", () => {
       { type: 'ip', value: '10.0.0.1' },
       { type: 'email', value: 'ops@acme.example' },
     ] as const
-    const named = await issue('billing\\, CN=admin, CN=second', { by: clients, altNames: [...altNames], days: [-1, 3] })
+    const named = await issue('billing\\, CN=admin, CN=second, O=Acme, OU=shop, OU=payments', {
+      by: clients,
+      altNames: [...altNames],
+      days: [-1, 3],
+    })
     const call = await portWith([members], [clients])
     expect((await call(present(named))).identity).toEqual({
       issuer: 'certificate',
-      subject: 'CN=billing\\, CN=admin, CN=second',
+      subject: expect.stringContaining(
+        'URI:spiffe://acme.example/billing, CN=billing\\, CN=admin, CN=second, O=Acme, OU=shop, OU=payments, DNS:a.example',
+      ),
       claims: {
         cn: ['billing, CN=admin', 'second'],
         dns: ['a.example', 'b.example, DNS:c.example'],
         uri: [odd, 'spiffe://acme.example/billing'],
         email: ['ops@acme.example'],
+        o: ['Acme'],
+        ou: ['shop', 'payments'],
+        ca: ['clients', 'CN=clients', new X509Certificate(clients.pem).fingerprint256],
       },
       expiresAtMs: Date.parse(new X509Certificate(named.pem).validTo),
     })
+  })
+
+  it('names its CA only by the file of the node, also while that CA is rotated', async () => {
+    const partners = await issue('partners')
+    const [renewed, successor] = [await issue('clients', { keys: clients.keys, days: [-1, 900] }), await issue('next')]
+    const namesake = await issue('clients', { by: partners, isCa: true })
+    const call = await portWith([members], [clients, partners, renewed, successor])
+    const namesOf = async (...chain: Issued[]) => (await call(present(...chain))).identity?.claims.ca ?? []
+    const fingerprints = [clients, renewed].map(({ pem }) => new X509Certificate(pem).fingerprint256)
+    expect(await namesOf(billing)).toEqual(expect.arrayContaining(['clients', ...fingerprints]))
+    expect(await namesOf(await issue('billing', { by: successor }))).toContain('next')
+    const ofPartner = await issue('billing', { by: partners })
+    expect(await namesOf(ofPartner)).toContain('partners')
+    for (const chain of [[ofPartner], [ofPartner, clients], [await issue('billing', { by: namesake }), namesake]])
+      expect(await namesOf(...chain)).not.toContain('clients')
   })
 
   it('may come with an intermediate CA, and expires with it', async () => {

@@ -30,7 +30,9 @@ export type TrustChanges = Readonly<Record<string, true | null>>
 
 /** The issuer of the identities in client certificates. */
 export const CERTIFICATE_ISSUER = 'certificate'
-const CERTIFICATE_CLAIMS = ['cn', 'dns', 'uri', 'email']
+/** The claims of a certificate before machine version 10. */
+export const FIRST_CERTIFICATE_CLAIMS = ['cn', 'dns', 'uri', 'email']
+const CERTIFICATE_CLAIMS = [...FIRST_CERTIFICATE_CLAIMS, 'o', 'ou', 'ca']
 /** The claims that list OAuth scopes, separated by spaces. Entra ID uses `scp`. */
 const SCOPE_CLAIMS = ['scope', 'scp']
 
@@ -40,7 +42,7 @@ export function issuerNameProblem(name: string): string | undefined {
 }
 
 /** Returns the rule, or a text that says what is wrong with it. */
-export function parseRule(text: string): TrustRule | string {
+export function parseRule(text: string, certificateClaims = CERTIFICATE_CLAIMS): TrustRule | string {
   if (text.length > limits.trustRuleCharsMax) return `a trust rule has at most ${limits.trustRuleCharsMax} characters`
   if (/[\p{Control}\p{Surrogate}]/u.test(text)) return 'a trust rule has a control character or invalid Unicode in it'
   const colon = text.indexOf(':')
@@ -58,8 +60,8 @@ export function parseRule(text: string): TrustRule | string {
     const [claim, value] = [part.slice(0, equals), part.slice(equals + 1)]
     if (claim !== claim.trim() || value !== value.trim())
       return invalid(`'${part}' has a space around a claim or value`)
-    if (issuer === CERTIFICATE_ISSUER && !CERTIFICATE_CLAIMS.includes(claim)) {
-      return invalid(`a certificate has only the claims ${CERTIFICATE_CLAIMS.join(', ')}`)
+    if (issuer === CERTIFICATE_ISSUER && !certificateClaims.includes(claim)) {
+      return invalid(`a certificate has only the claims ${certificateClaims.join(', ')}`)
     }
     conditions.push({ claim, value })
   }
@@ -67,8 +69,8 @@ export function parseRule(text: string): TrustRule | string {
 }
 
 /** Checks one entry of `TrustChanges`. */
-export function trustProblem(rule: string, change: unknown): string | undefined {
-  const parsed = parseRule(rule)
+export function trustProblem(rule: string, change: unknown, certificateClaims?: string[]): string | undefined {
+  const parsed = parseRule(rule, certificateClaims)
   if (typeof parsed === 'string') return parsed
   return change === true || change === null ? undefined : `the trust rule '${rule}' must be true or null`
 }

@@ -481,6 +481,8 @@ const firstVersions = {
   routesAfterDelay: 10,
   /** The schedules of a removed user wait for a new owner. A schedule records whether its last run was skipped. */
   keepsSchedules: 10,
+  /** A trust rule can name the organization, the unit and the CA of a certificate. */
+  hasAuthorityClaims: 10,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -14,6 +14,8 @@ export interface Authorities {
 export interface Signer {
   readonly option: 'ca' | 'clientCa'
   readonly leaf: X509Certificate
+  /** The certificates of `clientCa` whose keys are on the way from the leaf to its root. */
+  readonly clientCas: readonly X509Certificate[]
   readonly expiresAtMs: number
 }
 
@@ -37,12 +39,14 @@ export function nearestSigner(
 ): Signer | undefined {
   const intermediates = rest.filter((each) => each.ca)
   let expiresAtMs = Number.POSITIVE_INFINITY
-  for (const each of pathOf(leaf!, [...authorities.ca, ...authorities.clientCa], intermediates)) {
+  const path = pathOf(leaf!, [...authorities.ca, ...authorities.clientCa], intermediates)
+  const clientCas = authorities.clientCa.filter((ca) => path.some(({ publicKey }) => publicKey.equals(ca.publicKey)))
+  for (const each of path) {
     expiresAtMs = Math.min(expiresAtMs, expiryOf(each).getTime())
     const option = (['ca', 'clientCa'] as const).find((name) =>
       authorities[name].some(({ raw }) => raw.equals(each.raw)),
     )
-    if (option !== undefined) return { option, leaf: leaf!, expiresAtMs }
+    if (option !== undefined) return { option, leaf: leaf!, clientCas, expiresAtMs }
   }
   return undefined
 }

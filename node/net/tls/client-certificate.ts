@@ -20,11 +20,39 @@ export function identityOf(socket: TLSSocket, authorities: Authorities): Verifie
   const names = parseAltNames(presented.subjectaltname ?? '')
   return {
     issuer: CERTIFICATE_ISSUER,
-    subject: subjectOf(signer.leaf),
-    // Node gives a list if the subject has several common names.
-    claims: { cn: [presented.subject?.CN ?? []].flat(), dns: names('DNS'), uri: names('URI'), email: names('email') },
+    subject: nameOf(signer.leaf),
+    claims: {
+      cn: valuesOf(presented.subject?.CN),
+      o: valuesOf(presented.subject?.O),
+      ou: valuesOf(presented.subject?.OU),
+      dns: names('DNS'),
+      uri: names('URI'),
+      email: names('email'),
+      ca: signer.clientCas.flatMap(namesOfCa),
+    },
     expiresAtMs: signer.expiresAtMs,
   }
+}
+
+/** Node gives a list if the subject has an attribute several times. */
+function valuesOf(attribute: string | readonly string[] | undefined): string[] {
+  return [attribute ?? []].flat()
+}
+
+/**
+ * The names by which a rule can require this CA. They come from the node's own file, since a CA could give any name to
+ * an intermediate that a client presents. All but the fingerprint outlast a rotation of the CA's key.
+ */
+function namesOfCa(ca: X509Certificate): string[] {
+  const uris = parseAltNames(ca.subjectAltName ?? '')('URI')
+  return [...valuesOf(ca.toLegacyObject().subject?.CN), subjectOf(ca), ...uris, ca.fingerprint256]
+}
+
+/** For logs and listings. The subject may be empty, or the same for many clients. URIs lead, as the text is truncated. */
+function nameOf(leaf: X509Certificate): string {
+  const names = parseAltNames(leaf.subjectAltName ?? '')
+  const labelled = (kind: string) => names(kind).map((name) => `${kind}:${name}`)
+  return [...labelled('URI'), subjectOf(leaf), ...labelled('DNS'), ...labelled('email')].filter(Boolean).join(', ')
 }
 
 /** The fields for the log if the caller has presented an invalid certificate. `ownPem` is the node's certificate. */
@@ -37,7 +65,7 @@ export function problemOf(socket: TLSSocket, ownPem: string): Readonly<Record<st
   // Members present their certificates even without `tls.ca`, and then authenticate with the secret.
   if (isCaUnknown && leaf.issuer === new X509Certificate(ownPem).issuer) return undefined
   return {
-    subject: truncate(subjectOf(leaf), NAME_CHARS_MAX),
+    subject: truncate(nameOf(leaf), NAME_CHARS_MAX),
     issuer: truncate((leaf.issuer ?? '').replaceAll('\n', ', '), NAME_CHARS_MAX),
     reason: isCaUnknown ? `its chain leads to no CA in tls.clientCa (${error})` : error,
   }

@@ -57,6 +57,8 @@ export const TRUST_RULES: Readonly<Record<string, boolean>> = {
   'corp:groups=ops&sub=bob': false,
   'k8s:sub=ann': false,
 }
+/** Valid from version 10 on. It does not match `IDENTITY`. */
+export const AUTHORITY_RULE = 'certificate:ca=clients&o=Acme&ou=shop'
 export const IDENTITY = { issuer: 'corp', claims: { sub: 'ann', groups: ['staff', 'ops'] } }
 /** Valid from version 6 on. */
 export const VERIFIERS = ['$scram$i=4096', ...[22, 43, 43, 86, 86].map((length) => 'v'.repeat(length))].join('$')
@@ -332,7 +334,8 @@ export function setUser(
     return rejected('Validation')
   if (Object.keys(accessKeys).some((id) => !ACCESS_KEYS.includes(id))) return rejected('Validation')
   const { trust = {} } = model.machineVersion < 9 ? {} : newer
-  if (Object.keys(trust).some((rule) => !(rule in TRUST_RULES))) return rejected('Validation')
+  const isRule = (rule: string) => rule in TRUST_RULES || (rule === AUTHORITY_RULE && model.machineVersion >= 10)
+  if (!Object.keys(trust).every(isRule)) return rejected('Validation')
   const isHash =
     password === undefined ||
     password === null ||

@@ -9,7 +9,7 @@ import {
 } from '../../../wire/model/permissions/types.ts'
 import { FIRST_QUOTAS, LATER_QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
 import type { TrustChanges } from '../../../wire/model/trust.ts'
-import { ACCESS_KEYS, HASHES, TRUST_RULES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
+import { ACCESS_KEYS, AUTHORITY_RULE, HASHES, TRUST_RULES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
@@ -119,7 +119,11 @@ function drawAccessKeys(random: Chooser): AccessKeyChanges {
 
 function drawTrust(random: Chooser): TrustChanges {
   const changes = Object.keys(TRUST_RULES).map((rule) => [rule, random.maybe(0.5, true, true, null)])
-  return withoutUndefined({ ...Object.fromEntries(changes), 'corp:no rule': random.maybe(0.1, true) }) as TrustChanges
+  return withoutUndefined({
+    ...Object.fromEntries(changes),
+    'corp:no rule': random.maybe(0.1, true),
+    [AUTHORITY_RULE]: random.maybe(0.3, true, null),
+  }) as TrustChanges
 }
 
 /** Changes some rights, and leaves the others. */

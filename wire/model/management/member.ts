@@ -44,7 +44,7 @@ export interface SocketDetails {
   readonly protocol?: string
   /** The client's IP address and port. Absent for a client in the node's process. */
   readonly address?: string
-  /** The trusted identity of the login: its issuer, and the token's `sub` and `email` or the certificate's subject. */
+  /** The trusted identity of the login: its issuer, and the token's `sub` and `email` or the certificate's names. */
   readonly identity?: string
   /** Only for SQS: the number of HTTP connections that share the session. `address` is that of the oldest one. */
   readonly sockets?: number
