@@ -12,11 +12,6 @@ import { sleep } from '../base/timeouts.ts'
 
 /** The interval at which the cluster's machine version is polled while a call waits for an upgrade, milliseconds. */
 const POLL_MS = 500
-/**
- * How often the client polls the cluster's machine version while it uses a fallback for an unsupported feature, in
- * milliseconds. This interval does not apply while a call is waiting for the upgrade.
- */
-const FALLBACK_POLL_MS = 30_000
 
 export interface FeatureGateContext {
   readonly clock: Clock
@@ -37,7 +32,6 @@ export class FeatureGate {
   #inForce = MACHINE_VERSION_MIN
   /** The calls that wait for a newer machine version, in the order in which they were made. */
   readonly #waiting = new Map<WaitingCall, Promise<number>>()
-  #nextPollMs = Number.NEGATIVE_INFINITY
 
   constructor(context: FeatureGateContext) {
     this.#context = context
@@ -45,23 +39,6 @@ export class FeatureGate {
 
   isInForce(version: number): boolean {
     return this.#inForce >= version
-  }
-
-  /**
-   * Whether this machine version is in force, for a caller that has a fallback and does not wait. The cluster sends no
-   * notice when it is upgraded, so this method also polls its version periodically.
-   */
-  isUsable(version: number): boolean {
-    if (this.isInForce(version)) return true
-    const nowMs = this.#context.clock.now()
-    if (nowMs >= this.#nextPollMs) {
-      this.#nextPollMs = nowMs + FALLBACK_POLL_MS
-      this.#context.status(FALLBACK_POLL_MS).then(
-        ({ machine }) => this.learn(machine.version),
-        () => {},
-      )
-    }
-    return false
   }
 
   /** Records the machine version that a node has reported. The calls that waited for it continue in their order. */

@@ -81,11 +81,6 @@ export class RawClient {
     return this.#context.identity.session
   }
 
-  /** Resolves when this machine version is in force. Rejects with Unsupported at the command deadline. */
-  async require(version: number, feature: string): Promise<void> {
-    await this.#session.machineVersion.until(version, feature, this.#context.commandTimeoutMs)
-  }
-
   /** Imports without a plan, which would take as much of the node's heap as all definitions of the cluster. */
   importDefinitions(definitions: Definitions): Promise<void> {
     const timeouts = { publishTimeoutMs: this.#context.commandTimeoutMs }

@@ -103,9 +103,10 @@ export class MachineUpgrade implements VersionRegister {
   raiseToMinimum(): void {
     const { driver, identities, inForce, known, outdated } = this.#options
     if (this.#end === undefined || inForce() >= MACHINE_VERSION_MIN) return
-    if (outdated().length === 0) return this.#raise(MACHINE_VERSION_MIN)
+    const members = [...this.#members()]
+    if (!outdated().some((id) => members.includes(id))) return this.#raise(MACHINE_VERSION_MIN)
     // A node of the previous release can still serve under the older rules.
-    const other = [...this.#members()].find((id) => identities(id).some(({ machine }) => machine.known < known))
+    const other = members.find((id) => identities(id).some(({ machine }) => machine.known < known))
     if (other !== undefined) driver.transferLeadership(other)
   }
 

@@ -248,7 +248,7 @@ export class Replica implements StateMachine {
 
   /**
    * Whether the machine version is older than the previous release's. The log is then only replayed: this node serves no
-   * client, runs no background task, and as the leader proposes no command before it has raised the version.
+   * client, runs no task of the leader or the bucket, and as the leader proposes no command before it has raised the version.
    */
   get hasOlderRules(): boolean {
     return this.machine.version < MACHINE_VERSION_MIN

@@ -372,8 +372,6 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   /** Returns how many segments on that member still miss pages, or 0 if it is down or does not answer in time. */
   async incompleteOn(member: string): Promise<number> {
     const { clock, isConnected, machine, own, peerTimeoutMs, request } = this.#options
-    // Skip the query if the cluster has no stream segments. The member may then run an old release that lacks this
-    // query.
     if (machine.streams.totals.segments === 0) return 0
     if (member === own) return this.incomplete
     if (!isConnected(member)) return 0

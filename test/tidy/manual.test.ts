@@ -51,7 +51,6 @@ it.each([
 })
 
 it.each([
-  ['docs/MONITORING.md', '# Monitoring'],
   ['docs/operations/monitoring.md', '## Alerts'],
   ['docs/operations/recovery.md', '## Diverged script results'],
   ['docs/migrate/from-redis.md', '## Move your data'],

@@ -88,10 +88,22 @@ it('no code outside the state machine and its formats knows a machine version be
   const isMachine = (path: string) => /^(node\/machine|node\/redis-keyspace|wire)\//.test(path)
   // Such code names a row of `featureVersions` in place of a rule or a number.
   const ownKnowledge =
-    /\b(FIRST_MACHINE_VERSION|rulesOf)\b|\b(machine\.version|publicFacts\.version|machineVersion) [<>=!]+ \d|\.(until|isInForce|isUsable|require)\(\s*\d/
+    /\b(FIRST_MACHINE_VERSION|rulesOf)\b|\b(machine\.version|publicFacts\.version|machineVersion) [<>=!]+ \d|\.(until|isInForce)\(\s*\d/
   const exposedRule = /return this\.#?state\.rules\.\w+\n/
   const found = product.filter(({ path, text }) =>
     isMachine(path) ? /\/view/.test(path) && exposedRule.test(text) : ownKnowledge.test(text),
   )
   expect(found.map(({ path }) => path)).toEqual([])
+})
+
+it('no code is left that works around a release which no longer runs beside this one', () => {
+  const product = [...readSources().values()].filter(({ path }) => isProduct(path))
+  // A comment on such code names the programs that need it, as in "Nodes of 0.7.0" or "A dialer of release 0.7.0".
+  const programs =
+    /\b(?:nodes?|clients?|dialer|SDKs?|CLI|migrate`)(?: is)? of (?:release )?(?:\d+\.\d+\.\d+ to )?(\d+\.\d+\.\d+)/gi
+  const isOlder = (version: string) => version.localeCompare(PREVIOUS_RELEASE, 'en', { numeric: true }) < 0
+  const found = product.flatMap(({ path, text }) =>
+    [...text.matchAll(programs)].filter(([, version]) => isOlder(version!)).map(([words]) => `${path}: ${words}`),
+  )
+  expect(found).toEqual([])
 })

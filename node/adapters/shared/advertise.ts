@@ -18,7 +18,7 @@ export function requireAdvertised(config: NodeConfig, name: string, advertise: s
 
 /** Advertises the address, and again whenever the cluster has marked the node as lost. Returns a function that stops. */
 export function keepAdvertised(
-  { cluster, config }: Pick<AdapterHost, 'cluster' | 'config' | 'publicFacts'>,
+  { cluster, config }: Pick<AdapterHost, 'cluster' | 'config'>,
   protocol: string,
   address: string,
 ): () => void {

@@ -6,6 +6,8 @@
  * members. Each member supplies its own status.
  */
 import { MeshError } from '../../../wire/errors.ts'
+import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
+import { PREVIOUS_RELEASE } from '../../../wire/release.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
 import { type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
 
@@ -59,7 +61,11 @@ async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: Admi
 async function fetchStatus(url: string, caller: AdminCaller): Promise<NodeStatus | MeshError> {
   const answer = await fetchAdmin(url, '/status?stateHash=0', caller)
   if (answer === undefined) return new MeshError('Connection', 'no answer')
-  return answer.ok ? (answer.value as NodeStatus) : rejectionOf(answer)
+  if (!answer.ok) return rejectionOf(answer)
+  const status = answer.value as NodeStatus
+  if (status.machine?.known >= MACHINE_VERSION_MIN) return status
+  const message = `the node is older than ${PREVIOUS_RELEASE}: upgrade it, or use the CLI of its release`
+  return new MeshError('UnsupportedVersion', message)
 }
 
 /** Within one term the leader's own status wins, since it has the progress of the followers. */

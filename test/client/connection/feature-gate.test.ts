@@ -88,14 +88,3 @@ it('With failsFast, a call does not wait for the upgrade, and names the node tha
   const message = 'the cluster has no such setting yet: n3 runs the previous release'
   expect(called.error).toMatchObject({ code: 'Unsupported', message })
 })
-
-it('A caller with a fallback notices the upgrade, with one query in 30 seconds', async () => {
-  const { clock, machine, asked, gate } = beforeUpgrade()
-  const isUsableAfter = async (ms: number) => {
-    await clock.advance(ms)
-    return gate.isUsable(MACHINE_VERSION)
-  }
-  expect([await isUsableAfter(0), await isUsableAfter(29_000), asked.length]).toEqual([false, false, 1])
-  machine.version = MACHINE_VERSION
-  expect([await isUsableAfter(1_000), await isUsableAfter(0), asked.length]).toEqual([false, true, 2])
-})

@@ -83,7 +83,7 @@ function converted(host: Namespace, { id, row }: Delivered): Content {
   return { properties: writeProperties(properties), body }
 }
 
-/** The SDK of release 0.1.0 could send values of any type here. */
+/** A message that release 0.1.0 has stored may have values of any type here. */
 function short(text: unknown): string | undefined {
   return typeof text === 'string' && Buffer.byteLength(text) <= SHORT_BYTES_MAX ? text : undefined
 }
