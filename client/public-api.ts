@@ -106,7 +106,7 @@ export type {
   ExportOptions,
   FieldChange,
   ImportOptions,
-} from './admin/definitions.ts'
+} from './admin/definitions/definitions.ts'
 export type { Exchange, RouteOptions } from './admin/exchanges.ts'
 export type { GroupName, GroupPageOptions } from './admin/groups.ts'
 export type {

@@ -35,8 +35,14 @@ import { Store } from '../stream/store.ts'
 import { untilCounted } from '../stream/stream-calls.ts'
 import { type BackupOptions, readBackup, recordBackup } from './backup.ts'
 import { BucketCalls, type CheckBucketOptions, type SetBucketOptions } from './bucket.ts'
-import { runDiff, runExport, runImport } from './definition-calls.ts'
-import type { Definitions, DefinitionsDiff, DiffOptions, ExportOptions, ImportOptions } from './definitions.ts'
+import { runDiff, runExport, runImport } from './definitions/calls.ts'
+import type {
+  Definitions,
+  DefinitionsDiff,
+  DiffOptions,
+  ExportOptions,
+  ImportOptions,
+} from './definitions/definitions.ts'
 import { type Exchange, type RouteOptions, readRoute } from './exchanges.ts'
 import { type GroupName, type GroupPageOptions, Groups } from './groups.ts'
 import { listLimits, setLimit } from './limits.ts'

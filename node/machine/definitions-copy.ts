@@ -28,17 +28,17 @@ import { Partition } from './stream/partition.ts'
 /** Estimates of heap bytes. A binding has a node in a trie for each word that it does not share with another. */
 const [BINDING_BYTES, EXCHANGE_BYTES, USER_BYTES] = [900, 1_500, 1_500]
 
-/** Fetches an entry when it is first looked up. `size` counts all entries, but iterating gives only the fetched ones. */
+/** Copies an entry when it is first looked up. `size` counts all entries, but iterating gives only the copied ones. */
 class LazyMap<K, V> extends Map<K, V> {
-  unfetched: number
-  readonly #fetch: (key: K) => V | undefined
-  /** The keys that are not fetched again, even after they have been deleted. */
+  uncopied: number
+  readonly #copy: (key: K) => V | undefined
+  /** The keys that are not copied again, even after they have been deleted. */
   readonly #known = new Set<K>()
 
-  constructor(size: number, fetch: (key: K) => V | undefined) {
+  constructor(size: number, copy: (key: K) => V | undefined) {
     super()
-    this.unfetched = size
-    this.#fetch = fetch
+    this.uncopied = size
+    this.#copy = copy
   }
 
   get held(): number {
@@ -46,11 +46,11 @@ class LazyMap<K, V> extends Map<K, V> {
   }
 
   override get size(): number {
-    return super.size + this.unfetched
+    return super.size + this.uncopied
   }
 
   override get(key: K): V | undefined {
-    if (!this.#known.has(key) && this.#fetch(key) !== undefined) this.unfetched--
+    if (!this.#known.has(key) && this.#copy(key) !== undefined) this.uncopied--
     return super.get(key)
   }
 
@@ -217,7 +217,7 @@ export class DefinitionsCopy {
     for (const group of live.groups) {
       const queue = this.#queues.get(group.queue.name)
       if (queue !== undefined) addStreamGroup(this.state, queue, stream).reader = group.reader
-      this.#groups.unfetched--
+      this.#groups.uncopied--
     }
     return stream
   }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { definitionsSchema } from '../../client/admin/definition-schema.ts'
+import { definitionsSchema } from '../../client/admin/definitions/schema.ts'
 import { type Client, type DefinitionChange, type Definitions, MeshError } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 import { headersText } from '../../wire/message/header-text.ts'

@@ -1,7 +1,7 @@
 /** The diff, pruning and validation of definitions, through the SDK. */
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { definitionsSchema } from '../../client/admin/definition-schema.ts'
+import { definitionsSchema } from '../../client/admin/definitions/schema.ts'
 import { Client } from '../../client/client.ts'
 import type { Definitions, DefinitionsDiff, Policy } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'

@@ -164,7 +164,9 @@ export const areas: readonly Area[] = [
   nodeArea('bucket', 'machine storage peers streams', {
     packages: { node: ['node/bucket'], aws4: ['node/bucket/s3'], 'lz4-napi': ['node/bucket/object-format.ts'] },
   }),
-  nodeArea('gateway', 'ws redis-keyspace machine record-batches net replica streams', { packages: { zod: ['node'] } }),
+  nodeArea('gateway', 'ws redis-keyspace machine record-batches net replica memory streams', {
+    packages: { zod: ['node'] },
+  }),
   nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',

@@ -59,7 +59,7 @@ export function addDefinitionCommands(program: Command): void {
   definitions
     .command('schema')
     .description('print the JSON Schema of definitions, for editors')
-    .action(async () => printLine((await import('../../../client/admin/definition-schema.ts')).definitionsSchema()))
+    .action(async () => printLine((await import('../../../client/admin/definitions/schema.ts')).definitionsSchema()))
   definitions.addHelpText(
     'after',
     `
@@ -79,7 +79,7 @@ async function readFile(file: string, isExact: boolean, vhost?: string) {
   // Of two lists `users`, as a merge may leave them, JSON keeps the second. Pruning would remove the users of the first.
   const json = readJsonFile(file, isExact)
   const { isRabbitFile } = await import('../../adapters/amqp/definitions/translate.ts')
-  const { readDefinitions } = await import('../../../client/admin/definition-schema.ts')
+  const { readDefinitions } = await import('../../../client/admin/definitions/schema.ts')
   // RabbitMQ's exports have a version, and its queues and exchanges need a virtual host. A file with neither is more
   // likely one of ours, with `name` in place of `queue`.
   const lacksHost = [json.queues, json.exchanges].flat().some((item) => isObject(item) && item.vhost === undefined)
@@ -174,7 +174,7 @@ async function importOwnFormat(
   options: ImportOptions,
   onPlan: (plan: DefinitionsDiff) => void,
 ): Promise<void> {
-  const { isAdmin } = await import('../../../client/admin/import-definitions.ts')
+  const { isAdmin } = await import('../../../client/admin/definitions/import.ts')
   const { prune } = options
   const admin = definitions.users?.filter(isAdmin).find(({ tokens = {} }) => {
     return !Object.hasOwn(tokens, 'import') && Object.keys(tokens).length < limits.tokensPerUserMax

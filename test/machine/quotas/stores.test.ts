@@ -1,6 +1,6 @@
 /** What stores reserve, and what they count without a reservation. The machine is restored after every entry. */
 import { expect, it } from 'vitest'
-import { streamCommandOf } from '../../../client/admin/definitions.ts'
+import { streamCommandOf } from '../../../client/admin/definitions/definitions.ts'
 import { retentionOf } from '../../../client/stream/stats.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { QuotaChanges } from '../../../wire/model/quotas.ts'

@@ -1,3 +1,4 @@
+/** Runs a dry run of definitions on a test's machine, without time slices. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { encode } from '../../../wire/values/msgpack.ts'
 import type { Client, World } from './world.ts'

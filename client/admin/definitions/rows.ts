@@ -1,14 +1,14 @@
 /** Normalizes definitions for a comparison: one row for each object, binding and trust rule, with flat fields. */
 
-import type { ControlCommand } from '../../wire/frames/control.ts'
-import { isObject } from '../../wire/guards.ts'
-import { NO_HEADERS } from '../../wire/message/header-text.ts'
-import { builtInExchanges, type ExchangeSource, TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
-import { patternProblem } from '../../wire/model/names.ts'
-import { listedPolicyOf } from '../../wire/model/policies/policy.ts'
-import { RETENTION_LIMITS, type RetentionLimits } from '../../wire/model/stream.ts'
-import { prefixOf, ROOT_HOST } from '../../wire/model/virtual-host.ts'
-import { deeplyDefined, defined } from '../base/options.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { isObject } from '../../../wire/guards.ts'
+import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import { builtInExchanges, type ExchangeSource, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { patternProblem } from '../../../wire/model/names.ts'
+import { listedPolicyOf } from '../../../wire/model/policies/policy.ts'
+import { RETENTION_LIMITS, type RetentionLimits } from '../../../wire/model/stream.ts'
+import { prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import { deeplyDefined, defined } from '../../base/options.ts'
 import type { DefinitionKind, Definitions } from './definitions.ts'
 
 /** Values by path, such as `settings.ttlMs`. Null stands for an unset field. An absent one is not mentioned. */

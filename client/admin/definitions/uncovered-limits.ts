@@ -3,8 +3,8 @@
  * TTL or a length limit into effect that appears nowhere among the changes.
  */
 
-import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import { covers } from '../../wire/model/permissions/patterns.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
+import { covers } from '../../../wire/model/permissions/patterns.ts'
 import {
   amqpOverflows,
   intervalOf,
@@ -12,10 +12,10 @@ import {
   type ListedPolicy,
   listedPolicyOf,
   type Policy,
-} from '../../wire/model/policies/policy.ts'
-import { Regex } from '../../wire/model/policies/regex.ts'
-import { Namespace, prefixOf } from '../../wire/model/virtual-host.ts'
-import { type Fields, isSame, keyOf, type Row } from './definition-rows.ts'
+} from '../../../wire/model/policies/policy.ts'
+import { Regex } from '../../../wire/model/policies/regex.ts'
+import { Namespace, prefixOf } from '../../../wire/model/virtual-host.ts'
+import { type Fields, isSame, keyOf, type Row } from './rows.ts'
 
 /** Rates a value. The lower the number, the sooner messages are removed. */
 type Leniency = (value: unknown) => number

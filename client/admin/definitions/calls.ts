@@ -1,11 +1,10 @@
 /** Checks the arguments of the calls that export, compare and import definitions, and runs them. */
 
-import { MeshError } from '../../wire/errors.ts'
-import type { Settings } from '../base/connect-options.ts'
-import { flag } from '../base/option-values.ts'
-import { rejectUnknown } from '../base/options.ts'
-import type { Session } from '../session.ts'
-import { readDefinitions } from './definition-schema.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { Settings } from '../../base/connect-options.ts'
+import { flag } from '../../base/option-values.ts'
+import { rejectUnknown } from '../../base/options.ts'
+import type { Session } from '../../session.ts'
 import {
   type Definitions,
   type DefinitionsDiff,
@@ -15,7 +14,8 @@ import {
   readCluster,
   withoutCredentials,
 } from './definitions.ts'
-import { diffDefinitions, importDefinitions } from './import-definitions.ts'
+import { diffDefinitions, importDefinitions } from './import.ts'
+import { readDefinitions } from './schema.ts'
 
 export async function runExport(session: Session, options?: ExportOptions): Promise<Definitions> {
   const signal = rejectUnknown('exportDefinitions', options, ['credentials', 'signal'])

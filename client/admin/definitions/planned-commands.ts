@@ -1,10 +1,10 @@
 /** Tells which commands of an import carry out its plan. The others would only repeat what the cluster has. */
 
-import type { ControlCommand } from '../../wire/frames/control.ts'
-import { TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
-import { VALUE_STORE } from '../../wire/model/names.ts'
-import { Protocol } from '../../wire/model/protocol-defaults.ts'
-import { prefixOf, ROOT_HOST } from '../../wire/model/virtual-host.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { VALUE_STORE } from '../../../wire/model/names.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
+import { prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import type { ClusterDefinitions, DefinitionChange, DefinitionKind } from './definitions.ts'
 
 /** Returns a filter for the commands that create or change something. Removals come from the plan, and need none. */

@@ -3,14 +3,14 @@
  * prunes. It mirrors what the import's commands do in the state machine, and a property test holds the two together.
  */
 
-import { defaults, limits } from '../../wire/limits.ts'
-import { defaultOf, LIMIT_NAMES, type LimitName } from '../../wire/model/cluster-limits.ts'
-import { VALUE_STORE } from '../../wire/model/names.ts'
-import { covers, overlaps } from '../../wire/model/permissions/patterns.ts'
-import { plainPermissions } from '../../wire/model/permissions/types.ts'
-import { amqpDefaultsOf, type DefaultName, Protocol } from '../../wire/model/protocol-defaults.ts'
-import { type Fields, isSame, keyOf, type Row, rowsOf } from './definition-rows.ts'
+import { defaults, limits } from '../../../wire/limits.ts'
+import { defaultOf, LIMIT_NAMES, type LimitName } from '../../../wire/model/cluster-limits.ts'
+import { VALUE_STORE } from '../../../wire/model/names.ts'
+import { covers, overlaps } from '../../../wire/model/permissions/patterns.ts'
+import { plainPermissions } from '../../../wire/model/permissions/types.ts'
+import { amqpDefaultsOf, type DefaultName, Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { ClusterDefinitions, DefinitionChange, DefinitionKind, Definitions, FieldChange } from './definitions.ts'
+import { type Fields, isSame, keyOf, type Row, rowsOf } from './rows.ts'
 import { type Importer, spareLogin } from './spared-login.ts'
 import { specificityOf, uncoveredLimits } from './uncovered-limits.ts'
 

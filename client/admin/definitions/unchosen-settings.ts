@@ -2,9 +2,9 @@
  * Two settings in a file of definitions say nothing about what its author wants, so an import neither applies them nor
  * reports them as a difference.
  */
-import { defaults } from '../../wire/limits.ts'
-import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import type { StoredQueueSettings } from '../../wire/model/queue-settings.ts'
+import { defaults } from '../../../wire/limits.ts'
+import { DEAD_LETTERS } from '../../../wire/model/names.ts'
+import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { Definitions } from './definitions.ts'
 
 const STRATEGY = 'x-dead-letter-strategy'

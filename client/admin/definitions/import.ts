@@ -4,22 +4,21 @@
  * nothing.
  */
 
-import { MeshError } from '../../wire/errors.ts'
-import { type ControlCommand, isRemoval } from '../../wire/frames/control.ts'
-import type { QueryRequest } from '../../wire/frames/queries.ts'
-import { defaultOf, type LimitName } from '../../wire/model/cluster-limits.ts'
-import { builtInExchanges } from '../../wire/model/exchange.ts'
-import { permissionProblem } from '../../wire/model/permissions/validation.ts'
-import { listedPolicyOf } from '../../wire/model/policies/policy.ts'
-import { amqpDefaultsOf } from '../../wire/model/protocol-defaults.ts'
-import { encode } from '../../wire/values/msgpack.ts'
-import type { Settings } from '../base/connect-options.ts'
-import { defined } from '../base/options.ts'
-import { untilSettingsApply } from '../queue/setting-checks.ts'
-import { checkCron } from '../schedule/check-cron.ts'
-import type { Session } from '../session.ts'
-import { type Plan, planImport } from './definition-plan.ts'
-import type { Row } from './definition-rows.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { type ControlCommand, isRemoval } from '../../../wire/frames/control.ts'
+import type { QueryRequest } from '../../../wire/frames/queries.ts'
+import { defaultOf, type LimitName } from '../../../wire/model/cluster-limits.ts'
+import { builtInExchanges } from '../../../wire/model/exchange.ts'
+import { permissionProblem } from '../../../wire/model/permissions/validation.ts'
+import { listedPolicyOf } from '../../../wire/model/policies/policy.ts'
+import { amqpDefaultsOf } from '../../../wire/model/protocol-defaults.ts'
+import { encode } from '../../../wire/values/msgpack.ts'
+import type { Settings } from '../../base/connect-options.ts'
+import { defined } from '../../base/options.ts'
+import { untilSettingsApply } from '../../queue/setting-checks.ts'
+import { checkCron } from '../../schedule/check-cron.ts'
+import type { Session } from '../../session.ts'
+import { preventLockout, untilRulesApply } from '../users.ts'
 import {
   type Definitions,
   type DefinitionsDiff,
@@ -27,9 +26,10 @@ import {
   readCluster,
   streamCommandOf,
 } from './definitions.ts'
+import { type Plan, planImport } from './plan.ts'
 import { isPlannedBy } from './planned-commands.ts'
+import type { Row } from './rows.ts'
 import { namesStrategy, withoutUnchosen } from './unchosen-settings.ts'
-import { preventLockout, untilRulesApply } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
 type User = NonNullable<Definitions['users']>[number]

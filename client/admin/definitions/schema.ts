@@ -3,13 +3,13 @@
  * express. The validation walks this tree, and editors get it as JSON, so the two cannot disagree.
  */
 
-import { MeshError } from '../../wire/errors.ts'
-import { isObject } from '../../wire/guards.ts'
-import { LIMIT_NAMES, limitProblem } from '../../wire/model/cluster-limits.ts'
-import { exchangeKinds } from '../../wire/model/exchange.ts'
-import { residentPrefixesProblem } from '../../wire/model/management/keyspace.ts'
-import { defaultQueueTypes, virtualHostMetadataProblem } from '../../wire/model/management/metadata.ts'
-import { checkExchangeName, checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { isObject } from '../../../wire/guards.ts'
+import { LIMIT_NAMES, limitProblem } from '../../../wire/model/cluster-limits.ts'
+import { exchangeKinds } from '../../../wire/model/exchange.ts'
+import { residentPrefixesProblem } from '../../../wire/model/management/keyspace.ts'
+import { defaultQueueTypes, virtualHostMetadataProblem } from '../../../wire/model/management/metadata.ts'
+import { checkExchangeName, checkPattern, checkQueueName, checkStreamName } from '../../../wire/model/name-checks.ts'
 import {
   accessKeyProblem,
   loginNameProblem,
@@ -17,22 +17,22 @@ import {
   SCRAM_VERIFIERS,
   TOKEN_DIGEST,
   WRAPPED_PASSWORD_HASH,
-} from '../../wire/model/permissions/credentials.ts'
-import { patternPermissions, plainPermissions } from '../../wire/model/permissions/types.ts'
-import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
-import { policyProblem, policyTargets } from '../../wire/model/policies/policy.ts'
-import { protectedPatternProblem } from '../../wire/model/protection.ts'
-import { type QueueSetting, type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
-import { QUOTAS, quotaProblem } from '../../wire/model/quotas.ts'
-import { missedPolicies, scheduleDefinitionProblem } from '../../wire/model/schedule.ts'
-import { RETENTION_LIMITS } from '../../wire/model/stream.ts'
-import { trustProblem } from '../../wire/model/trust.ts'
-import { ROOT_HOST } from '../../wire/model/virtual-host.ts'
-import { closestName } from '../../wire/suggest.ts'
-import { defined } from '../base/options.ts'
-import { checkSetting } from '../queue/setting-checks.ts'
+} from '../../../wire/model/permissions/credentials.ts'
+import { patternPermissions, plainPermissions } from '../../../wire/model/permissions/types.ts'
+import { deniedProblem, permissionProblem } from '../../../wire/model/permissions/validation.ts'
+import { policyProblem, policyTargets } from '../../../wire/model/policies/policy.ts'
+import { protectedPatternProblem } from '../../../wire/model/protection.ts'
+import { type QueueSetting, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
+import { QUOTAS, quotaProblem } from '../../../wire/model/quotas.ts'
+import { missedPolicies, scheduleDefinitionProblem } from '../../../wire/model/schedule.ts'
+import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
+import { trustProblem } from '../../../wire/model/trust.ts'
+import { ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import { closestName } from '../../../wire/suggest.ts'
+import { defined } from '../../base/options.ts'
+import { checkSetting } from '../../queue/setting-checks.ts'
+import { checkVirtualHost } from '../virtual-hosts.ts'
 import { type Definitions, streamCommandOf } from './definitions.ts'
-import { checkVirtualHost } from './virtual-hosts.ts'
 
 const typeNames = {
   string: 'a string',

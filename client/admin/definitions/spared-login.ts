@@ -2,7 +2,7 @@
  * Keeps a pruning import from locking out the user who runs it. That user keeps the permission `admin` and the present
  * login, even if the definitions lack them, and loses everything else like any other user.
  */
-import type { DryRunResult } from '../../wire/frames/queries.ts'
+import type { DryRunResult } from '../../../wire/frames/queries.ts'
 import type { DefinitionChange, Definitions } from './definitions.ts'
 
 type User = NonNullable<Definitions['users']>[number]

@@ -1,27 +1,27 @@
 /** Definitions: the configuration of a cluster, in a form that can be stored in a file and imported elsewhere. */
 
-import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { DefinedQueue, Definitions as Part } from '../../wire/frames/queries.ts'
-import type { LimitName } from '../../wire/model/cluster-limits.ts'
-import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../../wire/model/exchange.ts'
-import type { VirtualHostMetadata } from '../../wire/model/management/metadata.ts'
-import { VALUE_STORE } from '../../wire/model/names.ts'
-import type { DeniedPatterns, UserRights } from '../../wire/model/permissions/types.ts'
-import type { Policy } from '../../wire/model/policies/policy.ts'
-import type { ProtocolDefaults } from '../../wire/model/protocol-defaults.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { DefinedQueue, Definitions as Part } from '../../../wire/frames/queries.ts'
+import type { LimitName } from '../../../wire/model/cluster-limits.ts'
+import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
+import type { VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
+import { VALUE_STORE } from '../../../wire/model/names.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions/types.ts'
+import type { Policy } from '../../../wire/model/policies/policy.ts'
+import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import {
   type AmqpDeclaration,
   type ChangeableSettings,
   type ProtocolSettings,
   type QueueSettingName,
   queueSettings,
-} from '../../wire/model/queue-settings.ts'
-import type { QuotaChanges } from '../../wire/model/quotas.ts'
-import type { ScheduleDefinition } from '../../wire/model/schedule.ts'
-import type { CallOptions } from '../base/abort.ts'
-import type { Session } from '../session.ts'
-import { declarationOf } from '../stream/declaration.ts'
-import { type Retention, retentionOf } from '../stream/stats.ts'
+} from '../../../wire/model/queue-settings.ts'
+import type { QuotaChanges } from '../../../wire/model/quotas.ts'
+import type { ScheduleDefinition } from '../../../wire/model/schedule.ts'
+import type { CallOptions } from '../../base/abort.ts'
+import type { Session } from '../../session.ts'
+import { declarationOf } from '../../stream/declaration.ts'
+import { type Retention, retentionOf } from '../../stream/stats.ts'
 
 /**
  * The configuration of a cluster, without messages: the result of `exportDefinitions`, and the input of
