@@ -88,8 +88,8 @@ const machine: readonly Mutation[] = [
   ]),
   mutate('leave the second queue out now and then', 'a publish reaches all bound queues or none', [
     'node/machine/apply/publish.ts',
-    '  const routed = appendRoute(state, session, topicRoute, topic, attributes)\n',
-    '  const routed = { ...topicRoute, queues: topicRoute.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0) }\n',
+    '  const appended = appendRoute(state, session, topicRoute, topic, attributes)\n',
+    '  const appended = { ...topicRoute, queues: topicRoute.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0) }\n',
   ]),
   mutate(
     'make another dead letter of a rejection that is sent again',

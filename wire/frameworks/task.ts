@@ -29,8 +29,6 @@ const BASE64_OF_OBJECT = 'ey'
 const LARAVEL_PROPERTIES =
   /^(?:job|connection|queue|messageGroup|deduplicator|delay|afterCommit|middleware|chained|chain(?:Connection|Queue|CatchCallbacks))$/
 
-/** The closing quote is optional. Otherwise a string that was cut short is scanned again from each escaped quote. */
-
 const decoder = new TextDecoder()
 
 /** Returns undefined for any other message. Never throws, even if reading the message's body does. */

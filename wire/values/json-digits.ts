@@ -2,7 +2,8 @@
 
 /** Matches every number with more than 15 digits or a huge exponent. It may also match in a string, which is harmless. */
 const LONG_NUMBER = /(?:^|[:,[])\s*-?(?:[\d.]{16}|[\d.]+[eE][+-]?\d{3})/
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+/** The closing quote is optional. Otherwise a string that was cut short is scanned again from each escaped quote. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/gs
 
 export const JSON_TYPE = 'application/json'
 

@@ -239,7 +239,7 @@ describe('a queue', () => {
     await Promise.all(done)
     expect(node.controls.map(({ command }) => command)).toEqual([
       { type: 'configureQueue', queue: 'q', settings: { durable: false } },
-      { type: 'bind', queue: 'q', pattern: 'a.*' },
+      { type: 'bind', queue: 'q', pattern: 'a.*', mergesDefaults: true },
       { type: 'unbind', queue: 'q', pattern: 'a.*' },
       { type: 'deleteQueue', queue: 'q' },
     ])

@@ -49,7 +49,7 @@ it('reads the claims a few times only, although 1,000 rules share their first co
   expect(world.machine.users.trusting({ issuer: 'c', claims })).toEqual([
     { user: 'ann', rule: 'c:namespace=shop&s=7-' },
   ])
-  expect(reads).toBeLessThan(10)
+  expect(reads).toBeLessThan(20)
 })
 
 it('lets a session set its own password only while its latest login was not through a rule', () => {

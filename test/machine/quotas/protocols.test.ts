@@ -25,7 +25,7 @@ describe('Redis', () => {
   })
 
   it('redisGroups stops the creator, and redisPendingEntries shortens the reads of its groups', () => {
-    const { redis, ann, bob, used, publish } = quotaScene({ redisGroups: 1, redisPendingEntries: 2 })
+    const { redis, ann, bob, client, used, publish } = quotaScene({ redisGroups: 1, redisPendingEntries: 2 })
     const create = (from: Client, group: string) =>
       redis(from, { type: 'createGroup', name: 's', group, creates: false })
     const take = (group: string) => redis(ann, { type: 'take', name: 's', group, consumer: 'c', max: 100, holds: true })
@@ -40,7 +40,7 @@ describe('Redis', () => {
     expect(take('h')).toMatchObject([{ ranges: [{ count: 5 }] }])
     redis(ann, { type: 'deleteConsumer', name: 's', group: 'g', consumer: 'c' })
     expect(take('g')).toMatchObject([{ ranges: [{ offset: 2, count: 2 }] }])
-    redis(ann, { type: 'delete', name: 's' })
+    client.control({ type: 'deleteStream', stream: 's' })
     expect([used('redisGroups'), used('redisPendingEntries')]).toEqual([0, 0])
   })
 })
