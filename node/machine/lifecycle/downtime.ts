@@ -9,6 +9,7 @@ import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { watchExpiry } from '../delivery/dispatch.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
+import { queuesReachedByDeadLetters } from '../routing/dead-letter-reach.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 
@@ -20,10 +21,11 @@ export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNe
   if (outageMs > 0) {
     downtime.keysMs += outageMs
     for (const stream of state.streams.values()) passKeys(state, stream, outageMs)
+    const withDeadLetters = queuesReachedByDeadLetters(state)
     for (const queue of state.queues.values()) {
       passKey(state, queue, outageMs)
       // Whoever restores a backup wants its messages back, however old it is.
-      if (!downtime.isRestored) passMessages(state, queue, outageMs)
+      if (!downtime.isRestored && !withDeadLetters.has(queue)) passMessages(state, queue, outageMs)
     }
     state.workUnits += state.queues.size + state.streams.size
   }

@@ -35,7 +35,7 @@ function begin(first: World = new MirroredWorld()) {
     world.machine.leaveCluster(world.machine.appliedIndex + 2 ** 30)
     world = Object.assign(new World(world.machine), { timeMs: world.timeMs })
   }
-  return { client, report, ready, restore }
+  return { client, report, ready, restore, world }
 }
 
 it('An outage expires messages, but no dead letters and none that SQS retains', () => {
@@ -71,4 +71,26 @@ it('A restored backup keeps its messages, and counts only later outages', () => 
   expect(ready()).toEqual([1, 1, 1])
   report(true, 4 * HOUR_MS)
   expect(ready()).toEqual([2, 0, 1])
+})
+
+it.each([
+  ['the default exchange', { exchange: '', key: 'parked' }],
+  ['a key of the route', { exchange: 'dlx', key: 'k' }],
+  ["the message's own key", { exchange: 'dlx' }],
+  ['an alternate exchange', { exchange: 'front' }],
+  ['a topic', { topic: 'dead' }],
+])('An outage spares the dead letters that are routed by %s', (_, deadLetter) => {
+  const { client, report, world } = begin()
+  client.queue('parked', 'dead')
+  client.control({ type: 'configureQueue', queue: 'parked', settings: { ttlMs: HOUR_MS } })
+  client.control({ type: 'declareExchange', exchange: 'dlx', kind: 'fanout' })
+  client.control({ type: 'declareExchange', exchange: 'front', kind: 'direct', alternate: 'dlx' })
+  client.control({ type: 'bindExchange', exchange: 'dlx', queue: 'parked', key: '' })
+  client.control({ type: 'configureQueue', queue: 'work', settings: { deadLetter, ttlMs: 1 } })
+  client.publish('#work')
+  world.advance(2)
+  report(true, 0)
+  expect(world.machine.queues.stats('parked')!.ready).toBe(1)
+  report(true, 2 * HOUR_MS)
+  expect(['parked', 'jobs'].map((queue) => world.machine.queues.stats(queue)!.ready)).toEqual([1, 0])
 })
