@@ -4,6 +4,8 @@ import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
 import { virtualHostMetadataProblem } from '../../../wire/model/management/metadata.ts'
+import { DELAY_QUEUE } from '../../../wire/model/names.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import {
   deniedForNewHost,
@@ -13,8 +15,11 @@ import {
   virtualHostProblem,
 } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
+
+import { deleteQueue, isWanted } from '../lifecycle/queues.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { protectionRejection } from '../state/protection.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { countPatterns } from '../state/users.ts'
 import { updateVirtualHost } from './policies.ts'
@@ -105,7 +110,7 @@ function closeToUsers(context: ApplyContext, prefix: string): CommandResult {
   return undefined
 }
 
-export function removeVirtualHost(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
+export function removeVirtualHost(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
   const { virtualHost: name, keep = false } = fields
   if (typeof name !== 'string') return invalid('the name of the virtual host is not a string')
@@ -119,8 +124,12 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   if (obstacle !== undefined) {
     return precondition(`${obstacle} belongs to '/', whose clients would no longer find it; delete it first`)
   }
+  const delayQueue = keep ? undefined : removableDelayQueue(state, session, prefix)
   // Ignore exclusive queues: removing the virtual host closes its connections, which deletes these queues.
-  const content = keep ? undefined : (queueWith(state, `${prefix}.`, true) ?? exchangeWith(state, `${prefix}.`))
+  const content = keep
+    ? undefined
+    : (queueWith(state, `${prefix}.`, (queue) => queue.owner !== undefined || queue === delayQueue) ??
+      exchangeWith(state, `${prefix}.`))
   if (content !== undefined) return precondition(`the virtual host '${name}' still has ${content}`)
   const policies = state.policies.of(name)
   if (keep && policies.length > 0) {
@@ -130,6 +139,7 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   if (referrer !== undefined) {
     return precondition(`${referrer} leads to a built-in exchange of the virtual host, and would drop its messages`)
   }
+  if (delayQueue !== undefined) deleteQueue(state, delayQueue)
   const bindings = exchanges.bindings
   exchanges.removeVirtualHost(prefix)
   exchanges.virtualHostMetadata.delete(name)
@@ -139,6 +149,17 @@ export function removeVirtualHost(context: ApplyContext, _session: Session, fiel
   // The removed virtual host's remaining queues and exchanges now belong to `/`, so look up their policies again.
   if (policies.length + state.policies.of(ROOT_HOST).length > 0) updateVirtualHost(context, ROOT_HOST)
   return undefined
+}
+
+/**
+ * The cluster has created the delay queue, so it goes with its virtual host. Its messages go too only for the management
+ * API, whose removal always means all contents, and which may not delete this queue by name.
+ */
+function removableDelayQueue(state: State, { protocol }: Session, prefix: string): Queue | undefined {
+  const queue = state.rules.routesAfterDelay ? state.queues.get(`${prefix}.${DELAY_QUEUE}`) : undefined
+  if (queue === undefined || queue.owner !== undefined || (queue.length > 0 && protocol !== Protocol.amqp))
+    return undefined
+  return isWanted(state, queue) || protectionRejection(state, queue) !== undefined ? undefined : queue
 }
 
 /**
@@ -158,11 +179,9 @@ function overrideWith({ overrides }: State, start: string): string | undefined {
   )
 }
 
-function queueWith(state: State, start: string, onlyShared = false): string | undefined {
+function queueWith(state: State, start: string, isIgnored?: (queue: Queue) => boolean): string | undefined {
   state.workUnits += state.queues.size + state.streams.size
-  const matches = [...state.queues.values()].filter(({ name, owner }) => {
-    return name.startsWith(start) && !(onlyShared && owner !== undefined)
-  })
+  const matches = [...state.queues.values()].filter((queue) => queue.name.startsWith(start) && !isIgnored?.(queue))
   const streams = [...state.streams.values()].filter(({ name }) => name.startsWith(start))
   return firstOf('queue', matches) ?? firstOf('stream', streams)
 }

@@ -10,7 +10,8 @@ import { destinedExchange } from '../../../wire/model/destination.ts'
 import { DELAY_QUEUE, isDelayQueue } from '../../../wire/model/names.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import { freshMetadata } from '../backlog/message-metadata.ts'
-import type { MessageRange } from '../backlog/order-key.ts'
+import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
+import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
 import { SENT_CHARS_MAX, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isDefaultExchange, routeExchange } from '../routing/exchanges.ts'
@@ -59,7 +60,8 @@ export function delayedRoute(
 
 /**
  * Ends the delay of messages: routes those of a delayed exchange, and enqueues all others in their queue. Returns the
- * cost of routing. As with any AMQP publish, a message that reaches no queue is discarded.
+ * cost of routing. As with any AMQP publish, a message that reaches no queue is discarded. If its exchange is gone, it
+ * becomes a dead letter: a publish would have been refused, but this one is confirmed.
  */
 export function endDelay(context: ApplyContext, queue: Queue, range: MessageRange): number {
   const { state } = context
@@ -70,9 +72,14 @@ export function endDelay(context: ApplyContext, queue: Queue, range: MessageRang
     return 0
   }
   const route = routeExchange(state, target.exchange, target.keys, target.headers ?? NO_HEADERS)
-  const queues = 'code' in route ? [] : route.queues
   const { index, position, count } = range
   const fresh = withEstimatedSize(queue, freshMetadata(range.metadata))!
+  if ('code' in route) {
+    state.totals.dropped += count
+    makeDeadLetters(context, queue, withMetadata(range, fresh), 'failed', undefined)
+    return 1
+  }
+  const { queues } = route
   for (const to of queues) {
     const kept = storedDestinationOf(state, to) === 'nothing' ? { ...fresh, sent: undefined } : fresh
     const metadata = reordered(state, queue, to, kept)

@@ -133,7 +133,7 @@ function resultOf(model: ModelState, session: ModelSession, command: ControlComm
       return applyScheduleCommand(model, session, command)
     case 'addVirtualHost':
     case 'removeVirtualHost':
-      return followingPolicies(model, () => applyHostCommand(model, command))
+      return followingPolicies(model, () => applyHostCommand(model, session, command))
     case 'setResidentPrefixes':
       return command.prefixes?.includes('') ? invalid(ANY_TEXT) : undefined
     case 'protect':

@@ -367,8 +367,12 @@ export function arrive(model: ModelState, message: ModelMessage, ttlMs: number |
   remove(model, message)
   const way = wayAfterDelay(model, message)
   if (way !== undefined) {
-    const exists = model.exchanges.some(({ name }) => name === way.exchange)
-    const queues = exists ? queuesReached(model, { ...way, headers: way.headers ?? '{}' }) : []
+    if (!model.exchanges.some(({ name }) => name === way.exchange)) {
+      model.totals.dropped++
+      sendDeadLetter(model, message, 'failed')
+      return
+    }
+    const queues = queuesReached(model, { ...way, headers: way.headers ?? '{}' })
     for (const queue of queues) {
       const stores = rememberedBy(model, model.settingOf(queue, 'deadLetter'), message.sent!, 1) !== undefined
       join(model, { ...message, bytes: sizeOnLeaving(message), sent: stores ? message.sent : undefined }, queue, ttlMs)

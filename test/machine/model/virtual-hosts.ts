@@ -2,10 +2,13 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeKind } from '../../../wire/model/exchange.ts'
+import { isDelayQueue } from './delayed-exchanges.ts'
 import { deleteExchange } from './exchanges.ts'
 import { isBuiltIn } from './namespaces.ts'
 import { reachesHost } from './permissions.ts'
-import { ANY_TEXT, DEAD_LETTERS, type ModelState } from './state.ts'
+import { isProtected } from './protection.ts'
+import { deleteQueue, isTarget } from './queues.ts'
+import { ANY_TEXT, DEAD_LETTERS, type ModelSession, type ModelState } from './state.ts'
 import { changed } from './users.ts'
 
 type HostCommand = Extract<ControlCommand, { readonly type: `${string}VirtualHost` }>
@@ -16,11 +19,11 @@ const builtIn: readonly [string, ExchangeKind][] = [
   ['match', 'headers'],
 ]
 
-export function applyHostCommand(model: ModelState, command: HostCommand): CommandResult {
+export function applyHostCommand(model: ModelState, session: ModelSession, command: HostCommand): CommandResult {
   const { virtualHost: host } = command
   const metadata = command.type === 'addVirtualHost' && model.machineVersion >= 6 ? command.metadata : undefined
   if ((metadata?.description?.length ?? 0) > 1024) return { code: 'Validation', message: ANY_TEXT }
-  const result = metadata && host === '/' ? undefined : addOrRemove(model, command)
+  const result = metadata && host === '/' ? undefined : addOrRemove(model, session, command)
   if (metadata && !result) model.virtualHostMetadata.set(host, { ...model.virtualHostMetadata.get(host), ...metadata })
   return result
 }
@@ -45,7 +48,7 @@ function closeToUsers(model: ModelState, host: string): void {
   }
 }
 
-function addOrRemove(model: ModelState, command: HostCommand): CommandResult {
+function addOrRemove(model: ModelState, session: ModelSession, command: HostCommand): CommandResult {
   const { virtualHost: host } = command
   if (['', '/', 'amq', 'meshmq', 'sub'].includes(host)) return { code: 'Validation', message: ANY_TEXT }
   const isInside = (name: string | undefined) => name?.startsWith(`${host}.`) === true
@@ -66,11 +69,21 @@ function addOrRemove(model: ModelState, command: HostCommand): CommandResult {
   ]
   if (command.type === 'removeVirtualHost') {
     if (!model.virtualHosts.includes(host)) return { code: 'NotFound', message: ANY_TEXT }
-    const isEmpty = exchanges.length === 0 && !hasStreams && queues.every(({ owner }) => owner !== undefined)
+    const taken = queues.filter((queue) => {
+      const mayGo = session.protocol === 'amqp' || !model.messages.some((each) => each.queue === queue)
+      return (
+        isDelayQueue(model, queue) && !queue.owner && mayGo && !isProtected(model, queue) && !isTarget(model, queue)
+      )
+    })
+    const isEmpty =
+      exchanges.length === 0 &&
+      !hasStreams &&
+      queues.every((queue) => queue.owner !== undefined || taken.includes(queue))
     const isRoutedTo = targets.some((name) => name?.startsWith(`${host}.amq.`))
     if (command.keep ? isRoutedTo : !isEmpty) return { code: 'Precondition', message: ANY_TEXT }
     const others = model.policies.filter(({ virtualHost }) => virtualHost !== host)
     if (command.keep && others.length < model.policies.length) return { code: 'Precondition', message: ANY_TEXT }
+    for (const queue of command.keep ? [] : taken) deleteQueue(model, queue)
     model.policies = others
     model.virtualHostMetadata.delete(host)
     for (const [name] of builtIn) deleteExchange(model, `${host}.amq.${name}`)
