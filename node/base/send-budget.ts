@@ -4,8 +4,8 @@
  * - Output that can wait, such as deliveries and fetches, asks `limit`. While the budget is full, it waits for a client
  *   that has unsent bytes, until that client's socket drains. Other clients are served as before, so nobody waits for
  *   another client, and each can exceed the budget by the message that is being sent.
- * - Output that cannot wait, such as broadcasts, calls `pushed`. While the budget is full and the listeners hold more
- *   than half of it, the one with the most is disconnected.
+ * - Output that cannot wait, such as broadcasts, calls `pushed`. While the budget is full and such output takes more
+ *   than half of it, the listener with the most is disconnected. A payload that listeners share counts once.
  */
 import type { Clock } from '../../raft/index.ts'
 import { MemoryBudget } from './memory-budget.ts'
@@ -17,20 +17,40 @@ const BYTES_MIN = 128 * 1024 * 1024
 const UNCOUNTED_BYTES_MAX = 64 * 1024
 /**
  * A listener has this long to read a burst, milliseconds. It gets no time while the listeners hold more than
- * `BURST_FACTOR` times the budget.
+ * `BURST_FACTOR` times the budget, plus the first message of each.
  */
 const BURST_MS = 1_000
 const BURST_FACTOR = 2
+/** Each listener counts this much of a shared payload as its own. Less is copied, and a reference takes memory too. */
+const UNSHARED_BYTES = 4 * 1024
 
 /** Closes a listener's connection, and discards its unsent bytes. */
 type Drop = (reason: string) => void
+
+/** A client with unsent output that cannot wait. `sinceMs` and `firstBytes` describe the first such output. */
+interface Listener {
+  readonly drop: Drop
+  readonly sinceMs: number
+  readonly firstBytes: number
+}
+
+/** Output that cannot wait. It is sent when the client has read `end` bytes. */
+interface Push {
+  end: number
+  bytes: number
+  readonly payload: Uint8Array | undefined
+}
+
+const sharedBytesOf = (payload?: Uint8Array) => Math.max(0, (payload?.length ?? 0) - UNSHARED_BYTES)
 
 export class SendBudget extends MemoryBudget {
   /** The number of listeners that were disconnected. */
   dropped = 0
   readonly #clock: Clock
-  /** The clients that have unsent bytes since a broadcast, and the time of that broadcast. */
-  readonly #listeners = new Map<SendShare, { readonly drop: Drop; readonly sinceMs: number }>()
+  readonly #listeners = new Map<SendShare, Listener>()
+  /** The number of references to each shared payload. */
+  readonly #payloads = new Map<Uint8Array, number>()
+  #sharedBytes = 0
   #isCheckScheduled = false
 
   constructor(clock: Clock, clientBufferBytesMax = 0) {
@@ -43,10 +63,8 @@ export class SendBudget extends MemoryBudget {
     return this.isFull ? Math.min(usualBytesMax, UNCOUNTED_BYTES_MAX) : usualBytesMax
   }
 
-  /** Call it after sending output that cannot wait, and after updating the share. */
-  pushed(share: SendShare, drop: Drop): void {
-    if (share.bytes === 0) return
-    if (!this.#listeners.has(share)) this.#listeners.set(share, { drop, sinceMs: this.#clock.now() })
+  pushed(share: SendShare, bytes: number, drop: Drop): void {
+    if (!this.#listeners.has(share)) this.#listeners.set(share, { drop, sinceMs: this.#clock.now(), firstBytes: bytes })
     if (!this.isFull || this.#isCheckScheduled) return
     this.#isCheckScheduled = true
     // Sockets are written in the next turn. After that, only the bytes that the kernel has not taken still count.
@@ -57,19 +75,32 @@ export class SendBudget extends MemoryBudget {
     this.#listeners.delete(share)
   }
 
+  /** Adds or removes a reference to a payload, which counts while it has any. */
+  refer(payload: Uint8Array, change: 1 | -1): void {
+    const before = this.#payloads.get(payload) ?? 0
+    if (before + change === 0) this.#payloads.delete(payload)
+    else this.#payloads.set(payload, before + change)
+    if (before > 0 && before + change > 0) return
+    this.#sharedBytes += change * sharedBytesOf(payload)
+    this.add(change * sharedBytesOf(payload))
+  }
+
   #dropListeners(): void {
     this.#isCheckScheduled = false
     const listeners = [...this.#listeners]
-    let held = listeners.reduce((sum, [{ bytes }]) => sum + bytes, 0)
-    if (held <= this.bytesMax / 2) return
-    for (const [share, { drop, sinceMs }] of listeners.sort(([a], [b]) => b.bytes - a.bytes)) {
+    let own = listeners.reduce((sum, [share]) => sum + share.ownPushedBytes, 0)
+    if (own + this.#sharedBytes <= this.bytesMax / 2) return
+    let burstBytesMax = listeners.reduce((sum, [, { firstBytes }]) => sum + firstBytes, BURST_FACTOR * this.bytesMax)
+    for (const [share, { drop, sinceMs, firstBytes }] of listeners.sort(([a], [b]) => b.pushedBytes - a.pushedBytes)) {
+      const held = own + this.#sharedBytes
       if (!this.isFull || held <= this.bytesMax / 2) return
-      if (this.#clock.now() - sinceMs < BURST_MS && held <= BURST_FACTOR * this.bytesMax) return
-      const { bytes } = share
-      held -= bytes
+      if (this.#clock.now() - sinceMs < BURST_MS && held <= burstBytesMax) return
+      const { pushedBytes } = share
+      own -= share.ownPushedBytes
+      burstBytesMax -= firstBytes
       this.dropped++
       share.set(0)
-      drop(`the node's send buffers are full, and this listener has left ${bytes} bytes unread`)
+      drop(`the node's send buffers are full, and this listener has left ${pushedBytes} bytes unread`)
     }
   }
 }
@@ -77,7 +108,14 @@ export class SendBudget extends MemoryBudget {
 /** The unsent bytes of one connection, or of a response that is being built. */
 export class SendShare {
   readonly budget: SendBudget
+  readonly #pushes: Push[] = []
   #bytes = 0
+  /** The sum of all decreases of `#bytes`. */
+  #readBytes = 0
+  /** The size of `#pushes`, and the part of it that is in shared payloads. */
+  #pushedBytes = 0
+  #sharedBytes = 0
+  #countedBytes = 0
 
   constructor(budget: SendBudget) {
     this.budget = budget
@@ -87,11 +125,58 @@ export class SendShare {
     return this.#bytes
   }
 
+  /** The unsent bytes of output that cannot wait. */
+  get pushedBytes(): number {
+    return Math.min(this.#bytes, this.#pushedBytes)
+  }
+
+  get ownPushedBytes(): number {
+    return Math.max(0, this.pushedBytes - this.#sharedBytes)
+  }
+
   set(bytes: number): void {
-    const counted = bytes > UNCOUNTED_BYTES_MAX ? bytes : 0
-    if (counted === this.#bytes) return
-    this.budget.add(counted - this.#bytes)
-    this.#bytes = counted
-    if (counted === 0) this.budget.drained(this)
+    const unsent = bytes > UNCOUNTED_BYTES_MAX ? bytes : 0
+    if (unsent === this.#bytes) return
+    if (unsent < this.#bytes) this.#read(this.#bytes - unsent)
+    this.#bytes = unsent
+    this.#count()
+  }
+
+  /**
+   * Says that the last `bytes` of the share are output that cannot wait. `payload` is a part of them that other clients
+   * may get too, and that the socket sends without a copy.
+   */
+  pushed(bytes: number, drop: Drop, payload?: Uint8Array): void {
+    if (this.#bytes === 0) return
+    const [end, last, shared] = [this.#readBytes + this.#bytes, this.#pushes.at(-1), sharedBytesOf(payload)]
+    this.#pushedBytes += bytes
+    if (shared === 0 && last?.end === end - bytes && last.payload === undefined) {
+      last.end = end
+      last.bytes += bytes
+    } else this.#pushes.push({ end, bytes, payload: shared > 0 ? payload : undefined })
+    if (shared > 0) {
+      this.#sharedBytes += shared
+      this.#count()
+      this.budget.refer(payload!, 1)
+    }
+    this.budget.pushed(this, bytes, drop)
+  }
+
+  #read(bytes: number): void {
+    this.#readBytes += bytes
+    if (this.#pushes.length === 0) return
+    const unread = this.#pushes.findIndex(({ end }) => end > this.#readBytes)
+    for (const { bytes, payload } of this.#pushes.splice(0, unread < 0 ? this.#pushes.length : unread)) {
+      this.#pushedBytes -= bytes
+      this.#sharedBytes -= sharedBytesOf(payload)
+      if (payload !== undefined) this.budget.refer(payload, -1)
+    }
+    if (unread < 0) this.budget.drained(this)
+  }
+
+  #count(): void {
+    const counted = Math.max(0, this.#bytes - this.#sharedBytes)
+    this.budget.add(counted - this.#countedBytes)
+    this.#countedBytes = counted
   }
 }

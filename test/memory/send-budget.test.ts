@@ -20,9 +20,12 @@ function setUp() {
     return shares.get(name)!
   }
   /** Broadcasts at this time to listeners that then have so many MiB unsent, and returns all that were dropped so far. */
-  const broadcast = (atMs: number, listeners: Record<string, number>, flush = () => {}) => {
+  const broadcast = (atMs: number, listeners: Record<string, number>, flush = () => {}, payload?: Uint8Array) => {
     nowMs = atMs
-    for (const [name, mib] of Object.entries(listeners)) budget.pushed(hold(name, mib), () => dropped.push(name))
+    for (const [name, mib] of Object.entries(listeners)) {
+      const bytes = mib * MIB - (shares.get(name)?.bytes ?? 0)
+      hold(name, mib).pushed(bytes, () => dropped.push(name), payload)
+    }
     deferred.push(flush)
     while (deferred.length > 0) deferred.shift()!()
     return dropped
@@ -65,6 +68,44 @@ it('gives a listener time for each burst', () => {
 
 it('gives no time beyond twice the budget, but does not count what the kernel takes at once', () => {
   const { hold, broadcast } = setUp()
+  broadcast(0, { a: 1, b: 1, c: 1 })
   expect(broadcast(0, { a: 100, b: 101, c: 102 }, () => void hold('c', 0))).toEqual([])
-  expect(broadcast(0, { a: 100, b: 101, c: 102 })).toEqual(['c'])
+  broadcast(0, { c: 1 })
+  expect(broadcast(0, { c: 102 })).toEqual(['c'])
+})
+
+const many = (mib: number) => Object.fromEntries(Array.from({ length: 48 }, (_, i) => [`listener ${i}`, mib]))
+
+it('gives any number of listeners time for one large message, also if small ones follow', () => {
+  const { broadcast } = setUp()
+  expect(broadcast(0, many(8))).toEqual([])
+  expect(broadcast(999, many(8.25))).toEqual([])
+  expect(broadcast(1_000, many(8.5))).toHaveLength(33)
+})
+
+it('counts a shared payload once, until its last listener has read it', () => {
+  const { budget, hold, broadcast } = setUp()
+  const mibs = () => Math.floor(budget.bytes / MIB)
+  broadcast(0, many(8), undefined, new Uint8Array(8 * MIB))
+  expect(broadcast(5_000, many(16), undefined, new Uint8Array(8 * MIB))).toEqual([])
+  const [last, ...others] = Object.keys(many(0))
+  for (const name of others) hold(name, 0)
+  expect(mibs()).toBe(16)
+  hold(last!, 8)
+  expect(mibs()).toBe(8)
+  hold(last!, 0)
+  expect(budget.bytes).toBe(0)
+})
+
+it('does not count the deliveries of a worker that also gets replies', () => {
+  const { hold, broadcast } = setUp()
+  // The worker never reads all of its deliveries, but it reads each reply.
+  for (let second = 0; second < 100; second++) {
+    hold('worker', 200)
+    expect(broadcast(1_000 * second, { worker: 202 })).toEqual([])
+    hold('worker', 1)
+  }
+  hold('worker', 200)
+  broadcast(100_000, { worker: 201 })
+  expect(broadcast(105_000, { worker: 202 })).toEqual([])
 })

@@ -127,7 +127,7 @@ export class RedisConnection implements Connection {
     this.subscriptions = new Subscriptions(services, {
       may: (channel) => this.login.raw !== undefined && host.may(this.login.raw.session, 'subscribe', channel),
       maySee: (name) => this.login.raw !== undefined && host.may(this.login.raw.session, 'see', name),
-      push: (reply, bytes) => this.#push(reply, bytes, socket.writableLength),
+      push: (reply, payload) => this.#push(reply, payload, socket.writableLength),
       drop: (reason) => this.#drop(reason),
     })
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
@@ -521,16 +521,17 @@ export class RedisConnection implements Connection {
     else this.#socket.replies.write(reply)
   }
 
-  #push(reply: Reply, bytes: number, socketBytes: number): void {
+  #push(reply: Reply, payload: Uint8Array, socketBytes: number): void {
     const held = this.#pushes
     if (socketBytes + this.#writer.size + (held?.bytes ?? 0) > SUBSCRIBER_BYTES_MAX) {
       this.#drop(`a subscriber has left more than ${SUBSCRIBER_BYTES_MAX} bytes unread`)
     } else if (held === undefined) {
+      const before = this.#writer.size
       this.send(reply)
-      this.#socket.pushed(this.#dropAtOnce)
+      this.#socket.pushed(this.#writer.size - before, this.#dropAtOnce, payload)
     } else {
       held.replies.push(reply)
-      held.bytes += bytes
+      held.bytes += payload.length
     }
   }
 

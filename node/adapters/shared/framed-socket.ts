@@ -110,10 +110,13 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     return this.#unsentBytes > this.#share.budget.limit()
   }
 
-  /** Call it after writing a broadcast. `drop` is called if the node cannot hold this client's unsent bytes. */
-  pushed(drop: (reason: string) => void): void {
+  /**
+   * Call it after writing a broadcast of `bytes`, which include its uncopied `payload`. `drop` is called if the node
+   * cannot hold this client's unsent bytes.
+   */
+  pushed(bytes: number, drop: (reason: string) => void, payload: Uint8Array): void {
     this.#countUnsent()
-    this.#share.budget.pushed(this.#share, drop)
+    this.#share.pushed(bytes, drop, payload)
   }
 
   #countUnsent(): void {

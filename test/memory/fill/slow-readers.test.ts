@@ -115,6 +115,17 @@ const scenarios: Record<string, Scenario> = {
   },
   'AMQP consumers': amqpConsumers(false),
   'AMQP consumers in no-ack mode': amqpConsumers(true),
+  'AMQP clients that call basic.get on many channels': {
+    port: 'amqp',
+    async open(port, got, name) {
+      const connection = (await amqp.connect(`amqp://127.0.0.1:${port}`)).on('error', () => {})
+      const channels = await Promise.all(Array.from({ length: MESSAGES }, () => connection.createChannel()))
+      await channels[0]!.assertQueue(name)
+      await channels[0]!.bindQueue(name, 'amq.topic', 'news')
+      return () => Promise.all(channels.map((channel) => channel.get(name).then(got)))
+    },
+    send: publish,
+  },
   'Kafka consumers that pipeline their fetches': {
     port: 'kafka',
     async prepare(node) {
@@ -168,6 +179,18 @@ const scenarios: Record<string, Scenario> = {
   'Redis subscribers': {
     port: 'redis',
     loses: 'connections',
+    open: async (port, got, name) => void (await (await redisAt(port)).on('messageBuffer', got).subscribe(name)),
+    async send(node) {
+      const publisher = node.redis()
+      await repeat(MESSAGES, async () => {
+        await repeat(CLIENTS, (i) => publisher.publish(`slow-${i}`, body))
+        await publisher.publish('reader', body)
+      })
+    },
+  },
+  'Redis subscribers of one channel, which share its messages': {
+    port: 'redis',
+    reaches: (MESSAGES * BYTES) / 2,
     open: async (port, got) => void (await (await redisAt(port)).on('messageBuffer', got).subscribe('news')),
     async send(node) {
       const publisher = node.redis()
@@ -204,7 +227,7 @@ it.each(Object.entries(scenarios))('%s', { timeout: HANG_MS }, async (_, scenari
   await node.until('the budget is in use', async () => (await unsent()) > reaches)
   await readerAsks?.()
   await node.until('the reader has all messages', () => received.reader === MESSAGES)
-  const allowance = loses === 'connections' ? 1.1 * BUDGET_BYTES : CLIENTS * 2 * MIB
+  const allowance = CLIENTS * 2 * MIB + (loses === 'connections' ? BUDGET_BYTES : 0)
   expect(await unsent()).toBeLessThan(BUDGET_BYTES + allowance)
   expect((await metric(node, 'listeners_dropped_total')) > 0).toBe(loses === 'connections')
 

@@ -19,12 +19,24 @@ export const GLOB = 'glob '
 /** The estimated heap of a subscription. Its name is kept as bytes, as text, and escaped. */
 export const subscriptionBytesOf = (name: Buffer): number => 1_000 + 5 * name.length
 
+/** Below this size, converting a message again is cheaper than remembering the result. */
+const SHARED_BYTES_MIN = 1024
+const payloads = new WeakMap<Uint8Array, Uint8Array>()
+
+/** Converts a large message once for all its subscribers. */
+function payloadOf(message: Uint8Array): Uint8Array {
+  if (message.length < SHARED_BYTES_MIN) return stringOf(message)
+  if (!payloads.has(message)) payloads.set(message, stringOf(message))
+  return payloads.get(message)!
+}
+
 export interface Subscriber {
   /** Whether the subscriber's user may receive the channel's messages. */
   may(channel: string): boolean
   /** Whether the subscriber's user may see the key, and so may receive its events. */
   maySee(name: string): boolean
-  push(reply: Reply, bytes: number): void
+  /** `payload` is the reply's message. It is the same object for all subscribers. */
+  push(reply: Reply, payload: Uint8Array): void
   /** Closes the subscriber's connection. Redis has no other way to tell a subscriber that it has missed messages. */
   drop(reason: string): void
 }
@@ -78,7 +90,8 @@ export class Subscriptions {
       deliver(channel, message) {
         if (!subscriber.may(channel)) return false
         const names = isPattern ? [own, bytesOfName(channel)] : [own]
-        subscriber.push(new Aggregate('push', [PUSHES[kind], ...names, stringOf(message)]), message.length)
+        const payload = payloadOf(message)
+        subscriber.push(new Aggregate('push', [PUSHES[kind], ...names, payload]), payload)
         return true
       },
       missed: () => subscriber.drop('a subscriber may have missed messages of another node'),
@@ -105,7 +118,7 @@ export class Subscriptions {
     return this.#services.keyEvents.listen({
       channels: new Set(channels),
       deliver(channel, key, keyName) {
-        if (subscriber.maySee(keyName)) subscriber.push(new Aggregate('push', [...start, channel, key]), key.length)
+        if (subscriber.maySee(keyName)) subscriber.push(new Aggregate('push', [...start, channel, key]), key)
       },
       missed: () => subscriber.drop('a subscriber has missed events of keys'),
     })
