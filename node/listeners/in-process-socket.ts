@@ -195,14 +195,20 @@ export class InProcessSocket implements FrameSocket {
     })
   }
 
+  /**
+   * Frames that a drain handler sends wait for the next turn. An adapter may write a frame to its client only after a
+   * promise, and until then nothing counts the frame as buffered.
+   */
   #drain(): void {
+    let hasDelivered = false
     while (this.#inbox.length > 0 && !this.#paused && this.#open) {
       const frames = this.#inbox
       this.#inbox = []
       this.#inboxBytes = 0
       for (const frame of frames) this.#deliver(frame)
-      for (const handler of this.#peer.#onDrain) handler()
+      hasDelivered = true
     }
+    if (hasDelivered) for (const handler of this.#peer.#onDrain) handler()
   }
 
   #deliver(frame: Uint8Array): void {
