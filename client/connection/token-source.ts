@@ -63,19 +63,22 @@ export class TokenSource {
       isOver = true
       cancelTimer()
     }
+    const warn = (cause: unknown) => logger.warn('the token function has failed', { reason: errorText(cause) })
     const end = (failure?: { readonly cause: unknown }) => {
       if (isOver) return
       this.stop()
       if (failure === undefined) return done()
-      const reason = errorText(failure.cause)
       if (this.current === undefined)
-        return done(new MeshError('Connection', `the token function has failed: ${reason}`, failure))
-      logger.warn('the token function has failed', { reason })
+        return done(new MeshError('Connection', `the token function has failed: ${errorText(failure.cause)}`, failure))
+      warn(failure.cause)
       done()
     }
-    const cancelTimer = this.#clock.setTimer(waitMs, () =>
-      end({ cause: waitMs > 0 ? `no token within ${waitMs} ms` : 'it has not answered yet' }),
-    )
+    // The end of a short wait is no failure. The function may still answer, and its own failure is logged then.
+    let isLeftRunning = false
+    const cancelTimer = this.#clock.setTimer(waitMs, () => {
+      isLeftRunning = waitMs < TOKEN_WAIT_MS
+      end(isLeftRunning ? undefined : { cause: `no token within ${waitMs} ms` })
+    })
     const calls = this.#calls
     const call = ++calls.begun
     const take = async () => {
@@ -90,6 +93,7 @@ export class TokenSource {
     }
     const answered = (failure?: { readonly cause: unknown }) => {
       calls.ended = Math.max(calls.ended, call)
+      if (isLeftRunning && failure !== undefined) warn(failure.cause)
       end(failure)
     }
     take().then(

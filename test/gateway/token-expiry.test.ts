@@ -147,7 +147,10 @@ async function withSlowFunction() {
   const tokenOf = (sub: string, seconds = 600) => provider.token({ sub, groups: 'billing' }, { seconds })
   const token = vi.fn(() => new Promise<string>((resolve) => answers.push(resolve)))
   token.mockResolvedValueOnce(tokenOf('first'))
-  await connect({ token, reconnect: {} })
+  const warnings: string[] = []
+  const warn = (message: string) => void warnings.push(message)
+  await connect({ token, reconnect: {}, logger: { debug() {}, info() {}, warn, error: warn } })
+  const failures = () => warnings.filter((each) => each.includes('token function')).length
   const cut = async () => {
     const { session, epoch } = sessions()[0]!.attachment
     core.gateway.closeConnection(session, epoch)
@@ -155,7 +158,7 @@ async function withSlowFunction() {
   }
   const isBackAs = (sub: string) =>
     eventually(() => expect(sessions().map(({ user }) => user.identity?.subject)).toEqual([sub]))
-  return { ...scene, answers, tokenOf, cut, isBackAs }
+  return { ...scene, answers, token, tokenOf, cut, isBackAs, failures }
 }
 
 it('reconnects with its valid token after 100 ms while the function hangs, and then at once', async () => {
@@ -165,6 +168,22 @@ it('reconnects with its valid token after 100 ms while the function hangs, and t
   await isBackAs('first')
   await cut()
   await isBackAs('first')
+})
+
+it('logs a slow function at a reconnect only if it then fails', async () => {
+  const { clock, answers, token, tokenOf, cut, isBackAs, failures } = await withSlowFunction()
+  await cut()
+  await clock.advance(300)
+  answers[0]!(tokenOf('second'))
+  await isBackAs('first')
+  expect(failures()).toBe(0)
+  token.mockReturnValueOnce(new Promise((_, reject) => clock.setTimer(5_000, () => reject(new Error('down')))))
+  await cut()
+  await clock.advance(4_000)
+  await isBackAs('second')
+  expect(failures()).toBe(0)
+  await clock.advance(1_000)
+  await eventually(() => expect(failures()).toBe(1))
 })
 
 it('keeps a newer token when an earlier call of the function answers late', async () => {
