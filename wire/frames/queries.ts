@@ -508,6 +508,9 @@ export interface Definitions {
   readonly lists?: readonly string[]
   /** For this page's queues and streams, the settings that are only a protocol's defaults. Absent likewise. */
   readonly defaults?: readonly (ProtocolDefaults & { readonly name: string })[]
+  /** The names of this page's schedules whose owner was removed, and of those whose owner may not publish them. */
+  readonly orphaned?: readonly string[]
+  readonly forbidden?: readonly string[]
   /** The schedules. They are listed on the last pages, after all queues. Absent if this page has no schedules. */
   readonly schedules?: readonly ScheduleDefinition[]
   /** The cursor for the next page, which the client passes as `name` in its next query. Absent on the last page. */

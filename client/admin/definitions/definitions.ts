@@ -214,10 +214,13 @@ export interface ClusterDefinitions {
   readonly lists: ReadonlySet<string>
   /** By the name of a queue or stream, its settings that are only a protocol's defaults. */
   readonly defaults: ReadonlyMap<string, ProtocolDefaults>
+  /** The names of the schedules whose owner was removed, and of those whose owner may not publish them. */
+  readonly orphaned: ReadonlySet<string>
+  readonly forbidden: ReadonlySet<string>
 }
 
 export async function readCluster({ requests }: Session, signal: AbortSignal | undefined): Promise<ClusterDefinitions> {
-  const lists = new Set<string>()
+  const [lists, orphaned, forbidden] = [new Set<string>(), new Set<string>(), new Set<string>()]
   const defaults = new Map<string, ProtocolDefaults>()
   const queues: DefinedQueue[] = []
   const schedules: ScheduleDefinition[] = []
@@ -228,6 +231,8 @@ export async function readCluster({ requests }: Session, signal: AbortSignal | u
     queues.push(...part.queues.map(withSortedSettings))
     schedules.push(...(part.schedules ?? []))
     for (const name of part.lists ?? []) lists.add(name)
+    for (const name of part.orphaned ?? []) orphaned.add(name)
+    for (const name of part.forbidden ?? []) forbidden.add(name)
     for (const each of part.defaults ?? []) defaults.set(each.name, each)
     after = part.after
   }
@@ -247,7 +252,7 @@ export async function readCluster({ requests }: Session, signal: AbortSignal | u
     users,
     ...(schedules.length > 0 && { schedules }),
   }
-  return { definitions, lists, defaults }
+  return { definitions, lists, defaults, orphaned, forbidden }
 }
 
 export function withoutCredentials({ definitions, lists }: ClusterDefinitions): Definitions {

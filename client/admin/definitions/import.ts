@@ -19,6 +19,7 @@ import { untilSettingsApply } from '../../queue/setting-checks.ts'
 import { checkCron } from '../../schedule/check-cron.ts'
 import type { Session } from '../../session.ts'
 import { preventLockout, untilRulesApply } from '../users.ts'
+import { withClosedHosts } from './closed-hosts.ts'
 import {
   type Definitions,
   type DefinitionsDiff,
@@ -124,7 +125,8 @@ async function prepare(
   const wantsPlan =
     isExact || onPlan || namesStrategy(given) || (importer?.logins !== undefined && !isDryRun && !skipsPlan)
   const cluster = wantsPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
-  const wanted = withoutUnchosen(given, cluster?.definitions)
+  const chosen = withoutUnchosen(given, cluster?.definitions)
+  const wanted = cluster ? withClosedHosts(chosen, cluster.definitions, prune) : chosen
   const plan = cluster && planImport(wanted, cluster, prune, importer ?? { user: '' })
   if (plan !== undefined) {
     const { changes, problems, warnings } = plan
@@ -145,6 +147,9 @@ async function prepare(
   const isSent = ({ command }: Part) => isPlanned(command)
   const [deletions = [], removals = []] = isExact ? removalStages(plan!, cluster!.definitions) : []
   const isOfUser = ({ command }: Part) => 'user' in command
+  // An orphaned schedule can return to its former owner only after that user was created again.
+  const isOfOrphan = ({ command }: Part) => command.type === 'setSchedule' && cluster?.orphaned.has(command.schedule)
+  const sentSetup = setup.filter(isSent)
   // Sort admins first. Creating the first user ends anonymous access, so that user must be an admin. For the same
   // reason, the commands for all users are sent together. The client's own user is changed last, because the change may
   // remove its permissions or end its connection.
@@ -154,6 +159,7 @@ async function prepare(
       .filter(({ user }) => user !== importer?.user)
       .map(userPart)
       .filter(isSent),
+    ...sentSetup.filter(isOfOrphan),
     ...removals.filter(isOfUser),
     ...sorted
       .filter(({ user }) => user === importer?.user)
@@ -161,7 +167,7 @@ async function prepare(
       .filter(isSent),
   ]
   // Remove only after everything was added, so that a message always finds the old binding or the new one.
-  const stages = [setup.filter(isSent), deletions, removals.filter((part) => !isOfUser(part))]
+  const stages = [sentSetup.filter((part) => !isOfOrphan(part)), deletions, removals.filter((part) => !isOfUser(part))]
   const parts = [...stages.flat(), ...logins]
   await checkCronRules(parts, session, signal)
   const check = async () => importer && parts.length > 0 && (await dryRun(parts, session, signal))

@@ -170,7 +170,10 @@ class Planner {
           : { field, old: present ? old : null, new: value },
       )
     }
-    if (kind === 'schedule' && !('owner' in row.fields) && fields.length > 0 && after.owner !== this.#user) {
+    if (kind === 'schedule' && this.#takesOverOrphan(row, present))
+      fields.push({ field: 'orphaned', old: true, new: false })
+    const isSet = kind === 'schedule' && (fields.length > 0 || this.#cluster.forbidden.has(name))
+    if (isSet && !('owner' in row.fields) && after.owner !== this.#user) {
       fields.push({ field: 'owner', old: after.owner ?? null, new: this.#user })
       after.owner = this.#user
     }
@@ -188,6 +191,13 @@ class Planner {
     // The virtual host `/` and the limits always exist.
     const exists = present !== undefined || kind === 'limit' || (kind === 'virtual host' && name === '/')
     if (!exists || fields.length > 0) this.#changes.push({ action: exists ? 'change' : 'create', kind, name, fields })
+  }
+
+  /** An orphaned schedule stays so only if the file names its former owner, and that user is still missing. */
+  #takesOverOrphan({ name, fields: { owner } }: Row, present: Row | undefined): boolean {
+    if (!this.#cluster.orphaned.has(name)) return false
+    const key = keyOf({ kind: 'user', name: owner as string })
+    return owner !== present?.fields.owner || this.#before.has(key) || this.#file.has(key)
   }
 
   /** Whether the field has only the default of the protocol that created the object, which an import replaces. */

@@ -4,6 +4,8 @@ import { namesAfter } from '../../../wire/collections/first-sorted.ts'
 import type { DefinedQueue, Definitions } from '../../../wire/frames/queries.ts'
 import { isDelayQueue } from '../../../wire/model/names.ts'
 import { type ListedPolicy, listedPolicyOf } from '../../../wire/model/policies/policy.ts'
+import { denyOwner } from '../routing/schedules.ts'
+import type { Schedule } from '../state/schedules.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
 import { definedSchedules } from './schedules.ts'
@@ -27,7 +29,17 @@ export function listedPolicies({ policies }: State): ListedPolicy[] {
 export function definitionsOf(state: State, after: string, most: number): Definitions {
   if (after.startsWith(SCHEDULES_MARK)) {
     const { rows, isLast } = definedSchedules(state, after.slice(SCHEDULES_MARK.length))
-    return { queues: [], schedules: rows, ...(!isLast && { after: SCHEDULES_MARK + rows.at(-1)!.schedule }) }
+    const listed = rows.map(({ schedule }) => state.schedules.get(schedule)!)
+    const namesOf = (has: (each: Schedule) => unknown) => listed.filter(has).map((each) => each.definition.schedule)
+    const orphaned = namesOf((each) => each.formerOwner !== '')
+    const forbidden = namesOf((each) => each.formerOwner === '' && denyOwner(state, each))
+    const stopped = { ...(orphaned.length > 0 && { orphaned }), ...(forbidden.length > 0 && { forbidden }) }
+    return {
+      queues: [],
+      schedules: rows,
+      ...stopped,
+      ...(!isLast && { after: SCHEDULES_MARK + rows.at(-1)!.schedule }),
+    }
   }
   const names = namesAfter(state.queues.keys(), after, most + 1)
   const queues: DefinedQueue[] = []
