@@ -38,7 +38,7 @@ it('fails no call while every process gets SIGTERM and is started again', async 
     for (const each of roaming) {
       tracker.track('request', each.request('echo', number), ({ body }) => expect(body).toBe(number))
     }
-    for (const each of pinned) tracker.track('pinned publish', each.publish('pinned', number))
+    for (const each of pinned) tracker.track('pinned publish', each.publish('pinned', number, { requireQueue: false }))
     void running.pause(5).then(tick)
   }
   tick()

@@ -35,6 +35,7 @@ import { expectVersion9Continues, readVersion9State } from './version-9-state.ts
 interface Report {
   readonly definitions: {
     readonly queues: readonly { readonly queue: string }[]
+    readonly policies?: readonly object[]
     readonly streams?: readonly { readonly stream: string }[]
   }
   readonly messages: Readonly<Record<string, readonly { readonly id: string }[]>>
@@ -239,9 +240,15 @@ async function expectState(client: Client, { definitions, messages }: Report): P
   const lasting = <T extends { queue: string }>(queues: readonly T[] = []) =>
     queues.filter(({ queue }) => queue !== 'temporary')
   const found = await client.admin.exportDefinitions()
+  // Machine version 10 keeps dead letters, and restricts existing policies to what AMQP has created.
+  const hasSafeDefaults = (await client.admin.cluster()).machine.version >= 10
   expect({ ...found, queues: lasting(found.queues) }).toMatchObject({
     ...definitions,
-    queues: lasting(definitions.queues),
+    queues: lasting(definitions.queues).map((each) =>
+      hasSafeDefaults && each.queue === 'meshmq.dead-letters' ? { ...each, settings: {} } : each,
+    ),
+    ...(hasSafeDefaults &&
+      definitions.policies && { policies: definitions.policies.map((each) => ({ ...each, amqpOnly: true })) }),
     // Release 0.3.0 exported the default limits of Redis's store, which the upgrade to machine version 7 raises.
     ...(definitions.streams && {
       streams: definitions.streams.map((each) =>
