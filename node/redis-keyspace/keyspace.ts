@@ -19,8 +19,8 @@ export interface Keyspace {
   readonly otherVoters: number
   /** Whether the machine version has consumer groups for resident streams. */
   readonly hasGroups: boolean
-  /** Whether the machine version keeps `StreamGroup.removedAhead`. */
-  readonly countsRemovedAhead: boolean
+  /** Whether the machine version keeps `StreamGroup.entriesRead`. */
+  readonly storesEntriesRead: boolean
   readonly meter: Meter
   /** The size of the interpreter's memory for a script, if it is not the usual one. */
   readonly scriptBytes?: number

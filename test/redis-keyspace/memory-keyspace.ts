@@ -27,7 +27,7 @@ export class MemoryKeyspace implements Keyspace {
   nowMs = 1_800_000_000_000
   readonly user = ''
   readonly hasGroups = true
-  readonly countsRemovedAhead = true
+  readonly storesEntriesRead = true
   meter = new Meter()
   rows = new Map<string, Row>()
   readonly scripts = new Map<string, string>()

@@ -464,8 +464,8 @@ const firstVersions = {
   acceptsPackedDeletions: 9,
   /** Streams in memory have consumer groups, and a conversion moves the Redis groups of a stream with it. */
   hasResidentGroups: 9,
-  /** The `entries-read` of a group in memory leaves out the entries that were deleted or trimmed ahead of the group. */
-  countsRemovedAhead: 10,
+  /** A Redis group stores its `entries-read` when it reads or is moved, on disk and in memory (`entriesReadAt`). */
+  storesEntriesRead: 10,
   /** A command may have `deadlineMs`, and is refused if the cluster's clock has passed that time. */
   refusesLateCommands: 10,
   /** A new virtual host is denied to the users whose wildcards stand for `/` (`isLimitedToKnownHosts`). */

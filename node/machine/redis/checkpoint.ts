@@ -116,17 +116,18 @@ export const redisSections = {
       offset: optional(real, NEVER),
       creator: since(6, text, ''),
       ...progressColumns,
+      entriesRead: since(10, optional(real, NEVER), undefined),
     },
     rows: ({ state }) =>
-      inGroups(state, ({ name, lastId, offset, creator, progress }, stream) => [
-        { stream, name, lastId, offset, creator, ...progress },
+      inGroups(state, ({ name, lastId, offset, creator, progress, entriesRead }, stream) => [
+        { stream, name, lastId, offset, creator, entriesRead, ...progress },
       ]),
-    restore({ stream, name, lastId, offset, creator, ...progress }, { state }) {
+    restore({ stream, name, lastId, offset, creator, entriesRead, ...progress }, { state }) {
       const redisGroups = groupsOf(stream)
       ensure(!redisGroups.has(name), 'a Redis group is there twice')
       redisGroups.set(
         name,
-        Object.assign(new RedisGroup(name, groupTotalsOf(state), creator), { lastId, offset, progress }),
+        Object.assign(new RedisGroup(name, groupTotalsOf(state), creator), { lastId, offset, progress, entriesRead }),
       )
     },
   }),

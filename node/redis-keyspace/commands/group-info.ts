@@ -36,7 +36,7 @@ function groupRow(keyspace: Keyspace, stream: StreamValue, group: StreamGroup, l
   return {
     name: group.name,
     lastId: group.lastId,
-    read: group.lastId > stream.lastId ? undefined : Math.max(0, stream.added - lag - group.removedAhead),
+    read: group.entriesRead ?? (group.lastId > stream.lastId ? undefined : stream.added - lag),
     lag,
     pending: group.pendingCount,
     firstPending: group.firstPendingId,

@@ -9,7 +9,7 @@ import { nameOfKey } from '../base/names.ts'
 import { Aggregate, NO_ARRAY, OK, type Reply } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommands } from '../keyspace.ts'
 import type { StreamEntry } from '../values/stream.ts'
-import { type PendingEntry, StreamGroup } from '../values/stream-group.ts'
+import { entriesReadAt, type PendingEntry, StreamGroup } from '../values/stream-group.ts'
 import type { StreamValue } from '../values/value.ts'
 import {
   groupReadId,
@@ -83,31 +83,15 @@ export function countMissed(keyspace: Keyspace, key: string, stream: StreamValue
   keyspace.meter.charge(ELEMENT_UNITS * stream.groups.size)
   for (const group of stream.groups.all()) {
     const missed = count - stream.countBefore(group.lastId + 1n)
-    if (missed <= 0) continue
-    edit(keyspace, { key, stream, group }, (copy) => {
-      copy.missed += missed
-      if (keyspace.countsRemovedAhead) copy.removedAhead += missed
-    })
+    if (missed > 0) edit(keyspace, { key, stream, group }, (copy) => (copy.missed += missed))
   }
 }
 
-/** Calls `remove`, which deletes entries of the stream, and counts those that each group had not read yet. */
-export function countDeleted(keyspace: Keyspace, key: string, stream: StreamValue, remove: () => number): number {
-  const groups = keyspace.countsRemovedAhead ? stream.groups.all() : []
-  keyspace.meter.charge(ELEMENT_UNITS * groups.length)
-  const lags = groups.map(({ lastId }) => stream.countAfter(lastId))
-  const count = remove()
-  for (const [i, group] of groups.entries()) {
-    const removed = lags[i]! - stream.countAfter(group.lastId)
-    if (removed > 0) edit(keyspace, { key, stream, group }, (copy) => (copy.removedAhead += removed))
-  }
-  return count
-}
-
-/** If a deleted entry is ahead of the new position, all removed entries count as ahead, since their ids are unknown. */
-function seek(keyspace: Keyspace, stream: StreamValue, group: StreamGroup, lastId: bigint): void {
+function moveTo(keyspace: Keyspace, stream: StreamValue, group: StreamGroup, lastId: bigint): void {
   group.lastId = lastId
-  if (keyspace.countsRemovedAhead) group.removedAhead = stream.maxDeletedId > lastId ? stream.added - stream.size : 0
+  if (!keyspace.storesEntriesRead) return
+  const position = lastId > stream.lastId ? undefined : stream.added - stream.countAfter(lastId)
+  group.entriesRead = entriesReadAt(lastId, stream.maxDeletedId, position)
 }
 
 /** Groups and consumers have the same limit on their names as on disk. */
@@ -124,7 +108,7 @@ function create(keyspace: Keyspace, args: Strings): Reply {
   if (old === undefined) keyspace.require('configure', key)
   if (old?.groups.get(name) !== undefined) throw groupExists
   const [stream, group] = [streamToEdit(keyspace, key), new StreamGroup(name, keyspace.user)]
-  seek(keyspace, stream, group, after ?? stream.lastId)
+  moveTo(keyspace, stream, group, after ?? stream.lastId)
   stream.groups = stream.groups.with(group)
   return OK
 }
@@ -154,7 +138,7 @@ function existing(found: FoundGroup | undefined, args: Strings): FoundGroup {
 function setId(keyspace: Keyspace, args: Strings): Reply {
   const { after } = positionOptions(args, false)
   const found = existing(subjectOf(keyspace, args, true), args)
-  edit(keyspace, found, (group) => seek(keyspace, found.stream, group, after ?? found.stream.lastId))
+  edit(keyspace, found, (group) => moveTo(keyspace, found.stream, group, after ?? found.stream.lastId))
   keyspace.audit('seekGroup', found.key, found.group.name)
   return OK
 }
@@ -262,7 +246,7 @@ function readNew(keyspace: Keyspace, delivery: Delivery, found: FoundGroup, most
       group.lastId = entry.id
     }
     group.read += replies.length
-    if (group.lastId >= stream.maxDeletedId) group.removedAhead = 0
+    moveTo(keyspace, stream, group, group.lastId)
     if (holds) delivery.markActive(group)
     return replies
   })
@@ -321,7 +305,7 @@ function xclaim(keyspace: Keyspace, args: Strings): Reply {
   if (after !== undefined) requireCreator(keyspace, found.key, found.group)
   keyspace.meter.charge(PENDING_UNITS * ids.length)
   return delivery.edit(found, (group) => {
-    if (after !== undefined && after > group.lastId) seek(keyspace, found.stream, group, after)
+    if (after !== undefined && after > group.lastId) moveTo(keyspace, found.stream, group, after)
     const replies: Reply[] = []
     for (const id of ids) {
       if (delivery.isFull) break

@@ -11,7 +11,7 @@ import { noSuchKey } from './collections.ts'
 import { describeConsumers, describeGroups, describeGroupsInFull, xpending } from './group-info.ts'
 import { fullInfoCount } from './group-options.ts'
 import { streamFields } from './group-replies.ts'
-import { countDeleted, countMissed, requireGroups, withGroups } from './groups.ts'
+import { countMissed, requireGroups, withGroups } from './groups.ts'
 import { CONFIGURE, ifValid, inFamily, reading, type Strings, writing } from './rows.ts'
 import {
   type NewId,
@@ -73,7 +73,7 @@ function remove(keyspace: Keyspace, args: Strings): Reply {
   const ids = args.slice(2).map((arg) => entryId(arg))
   if (!ids.some((id) => old.has(id))) return 0
   const stream = keyspace.write(args[1]!, 'stream')
-  return countDeleted(keyspace, args[1]!, stream, () => ids.filter((id) => stream.delete(id)).length)
+  return ids.filter((id) => stream.delete(id)).length
 }
 
 function setId(keyspace: Keyspace, args: Strings): Reply {

@@ -43,11 +43,8 @@ export class StreamGroup {
   /** For the metrics: the entries that the group has read, and those that were trimmed before it could. */
   read = 0
   missed = 0
-  /**
-   * The entries after `lastId` that were deleted or trimmed, which `entries-read` leaves out. Their ids are not kept, so
-   * the count includes those that the group has passed, until it is past the last deleted one.
-   */
-  removedAhead = 0
+  /** See `entriesReadAt`. Undefined if the group has not moved since machine version 10. */
+  entriesRead: number | undefined
   readonly #consumers: RankedTree<string, Consumer>
   readonly #pending: RankedTree<bigint, PendingEntry>
   readonly #pendingByConsumer: RankedTree<PendingEntry>
@@ -161,7 +158,7 @@ export class StreamGroup {
     for (const [name, { seenMs, activeMs }] of this.#consumers.entries()) yield* ['consumer', name, seenMs, activeMs]
     for (const [id, { consumer, deliveredMs, deliveries }] of this.#pending.entries())
       yield* ['pending', idText(id), consumer, deliveredMs, deliveries]
-    if (this.removedAhead > 0) yield* ['removed', this.removedAhead]
+    if (this.entriesRead !== undefined) yield* ['position', this.entriesRead]
     yield* ['end', idText(this.lastId), this.read, this.missed]
   }
 
@@ -174,7 +171,7 @@ export class StreamGroup {
   restore([tag, text, first, second, third]: readonly Item[]): void {
     if (tag === 'consumer') this.touch(text as string, first as number, second as number)
     else if (tag === 'pending') this.hold(readId(text as string), first as string, second as number, third as number)
-    else if (tag === 'removed') this.removedAhead = text as number
+    else if (tag === 'position') this.entriesRead = text as number
     else Object.assign(this, { lastId: readId(text as string), read: first, missed: second })
   }
 }
@@ -184,6 +181,14 @@ export const GROUP_RECORD_LENGTHS: ReadonlyMap<Item, number> = new Map([
   ['group', 3],
   ['consumer', 4],
   ['pending', 5],
-  ['removed', 2],
+  ['position', 2],
   ['end', 4],
 ])
+
+/**
+ * The `entries-read` that a group stores when it reads or is moved to `lastId`, on disk or in memory. It is 0, which
+ * clients see as nil, if a deleted entry lies ahead: a stream in memory does not know how many of those were passed.
+ */
+export function entriesReadAt(lastId: bigint, maxDeletedId: bigint, position: number | undefined): number {
+  return maxDeletedId > lastId ? 0 : (position ?? 0)
+}

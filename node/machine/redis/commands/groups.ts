@@ -7,10 +7,12 @@ import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
 import { LOOKS_PER_CLAIM, nextDeliveryCount } from '../../../redis-keyspace/commands/group-options.ts'
+import { entriesReadAt } from '../../../redis-keyspace/values/stream-group.ts'
 import { reportAcknowledgement } from '../../lifecycle/settle-range.ts'
 import { protectionRejection } from '../../state/protection.ts'
 import { roomInQuota } from '../../state/quotas.ts'
-import type { Stream } from '../../state/state.ts'
+import type { State, Stream } from '../../state/state.ts'
+import type { Partition } from '../../stream/partition.ts'
 import { recordProgress } from '../counters.ts'
 import { keyStateOf } from '../rules/key-names.ts'
 import { type RedisConsumer, RedisGroup } from '../state/group.ts'
@@ -76,7 +78,14 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup,
     group.lastId = after === undefined ? highestId : readId(after)
     group.offset = group.lastId > highestId ? undefined : entries.offsetOf(group.lastId + 1n)
   }
+  storeEntriesRead(context.state, entries.partition, group)
   context.markChanged(stream)
+}
+
+function storeEntriesRead({ rules }: State, partition: Partition, group: RedisGroup): void {
+  if (!rules.storesEntriesRead) return
+  const position = group.offset === undefined ? undefined : partition.storedBelow(group.offset)
+  group.entriesRead = entriesReadAt(group.lastId, partition.maxDeletedId, position)
 }
 
 export const xgroupDestroy = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
@@ -126,6 +135,7 @@ export const xreadgroupNew = onGroup<'take'>(
         group.hold({ id: id! + BigInt(i), offset: offset + i, consumer, deliveredMs: nowMs, deliveries: 1 })
       }
     }
+    if (ranges.length > 0) storeEntriesRead(state, entries.partition, group)
     if (holds && ranges.length > 0) consumer.activeMs = nowMs
     return { ranges }
   },

@@ -51,10 +51,10 @@ export function xinfo({ state, nowMs }: ReadScope, operation: Operation<'inspect
 function progressOf(
   state: State,
   partition: Partition,
-  { offset, lastId }: RedisGroup,
+  { offset, lastId, entriesRead }: RedisGroup,
 ): Pick<GroupRow, 'read' | 'lag'> {
   if (offset === undefined) return { read: undefined, lag: lastId >= partition.highestId ? 0 : undefined }
-  return { read: storedBelow(state, partition, offset), lag: lengthFrom(state, partition, offset) }
+  return { read: entriesRead ?? storedBelow(state, partition, offset), lag: lengthFrom(state, partition, offset) }
 }
 
 function storedBelow({ rules }: State, partition: Partition, offset: number): number {

@@ -91,7 +91,9 @@ export function movedGroupBytes(stream: Stream): number {
 /** Gives the groups of a stream on disk to its copy in memory, which must have all entries. */
 export function copyGroups(state: State, stream: Stream, value: StreamValue, meter: Meter): void {
   const partition = stream.partitions[0]!
-  for (const { name, creator, lastId, offset, progress, consumers, pending } of groupsOf(stream).values()) {
+  for (const { name, creator, lastId, offset, entriesRead, progress, consumers, pending } of groupsOf(
+    stream,
+  ).values()) {
     meter.charge(ELEMENT_UNITS * (1 + consumers.size + pending.size + value.groups.usage.byCreator.size))
     const group = new StreamGroup(decode(name), creator)
     // On disk the offset decides, and `lastId` may be too low.
@@ -99,9 +101,9 @@ export function copyGroups(state: State, stream: Stream, value: StreamValue, met
     const passedId = passed > 0 ? value.slice(passed - 1, passed)[0]!.id : 0n
     group.lastId = passedId > lastId ? passedId : lastId
     group.read = progress.read
+    if (state.rules.storesEntriesRead)
+      group.entriesRead = entriesRead ?? (offset === undefined ? 0 : partition.storedBelow(offset))
     group.missed = missedAt(partition, progress, offset)
-    if (state.rules.countsRemovedAhead && offset !== undefined)
-      group.removedAhead = Math.max(0, value.added - (value.size - passed) - partition.storedBelow(offset))
     for (const { name, seenMs, activeMs, pending } of consumers.values()) {
       const consumer = decode(name)
       group.touch(consumer, seenMs, activeMs)

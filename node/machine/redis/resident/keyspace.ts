@@ -135,8 +135,8 @@ export class TransactionKeyspace implements Keyspace {
     return this.#state.rules.hasResidentGroups
   }
 
-  get countsRemovedAhead(): boolean {
-    return this.#state.rules.countsRemovedAhead
+  get storesEntriesRead(): boolean {
+    return this.#state.rules.storesEntriesRead
   }
 
   get hasRunScript(): boolean {

@@ -49,6 +49,8 @@ export class RedisGroup {
   readonly name: string
   /** The id of the last entry that was delivered to the group. The next read begins after it. */
   lastId = 0n
+  /** See `entriesReadAt`. Undefined if the group has not moved since machine version 10. */
+  entriesRead: number | undefined
   /**
    * The first offset whose id is above `lastId`. Undefined if `lastId` was set to an id that the stream had not reached
    * yet.
