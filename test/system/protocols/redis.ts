@@ -114,6 +114,9 @@ export async function readWithRedis({ redis, history }: Context, stream: string)
   return entries.map(([, fields]) => history.read(fields[1]))
 }
 
+/** Outlasts the jumps of a majority's clocks by hours, which count as an outage if the leader changes meanwhile. */
+const LONG_TTL_SECONDS = 30 * 24 * 3_600
+
 /** Gives a new list or stream a short TTL. The key must expire, unless the TTL is removed or extended in time. */
 export const redisExpirer: Role = ({ name, redis, history, random, create }) => {
   let keys = 0
@@ -128,7 +131,8 @@ export const redisExpirer: Role = ({ name, redis, history, random, create }) => 
       record(history, message, replies[0])
       history.counts.expiries++
       if (random.chance(0.6)) return void history.expiring.add(key)
-      if ((await client.call(...(random.chance(0.5) ? ['PERSIST', key] : ['EXPIRE', key, 3_600]))) !== 1) return
+      if ((await client.call(...(random.chance(0.5) ? ['PERSIST', key] : ['EXPIRE', key, LONG_TTL_SECONDS]))) !== 1)
+        return
       message.mayBeRemoved = false
       history[isList ? 'queues' : 'streams'].add(key)
     })
