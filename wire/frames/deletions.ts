@@ -1,6 +1,7 @@
 /**
- * The commands that delete, purge or move. Each carries its caller's deadline by the cluster's clock, and the state
- * machine refuses it afterwards. Otherwise a purge that has timed out could begin later, and delete newer messages.
+ * The commands that delete, purge or move, also by setting a limit. Each carries its caller's deadline by the cluster's
+ * clock, and the state machine refuses it afterwards. Otherwise a purge that has timed out could begin later, and
+ * delete newer messages.
  */
 import type { ControlCommand } from './control.ts'
 
@@ -12,6 +13,10 @@ const deletions: ReadonlySet<string> = new Set<ControlCommand['type']>([
   'removeMessages',
   'redriveMessages',
   'setRetention',
+  'configureStream',
+  // These replace an earlier override or policy, which may have hidden a lower limit.
+  'overrideSettings',
+  'setPolicy',
   'trimStream',
   'deleteStream',
   'seekGroup',
@@ -28,7 +33,12 @@ const deletions: ReadonlySet<string> = new Set<ControlCommand['type']>([
   'deleteConsumerGroup',
 ])
 
+/** The settings by which a queue removes messages that nobody has received, or itself. */
+const limits = ['ttlMs', 'deleteExpired', 'expiresMs', 'maxLength', 'maxBytes', 'overflow'] as const
+
 export function needsDeadline(command: ControlCommand): boolean {
+  if (command.type === 'configureQueue' || command.type === 'declareGroup')
+    return limits.some((name) => command.settings?.[name] !== undefined)
   // Nobody repeats the deletion of a subscription's private queue, so it must run however late it arrives.
   return deletions.has(command.type) && !(command.type === 'deleteQueue' && command.queue.startsWith('sub.'))
 }
