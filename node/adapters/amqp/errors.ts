@@ -74,8 +74,13 @@ export function hasCode(error: unknown, code: MeshError['code']): error is MeshE
   return error instanceof MeshError && error.code === code
 }
 
-/** For most commands, `Precondition` can only mean that the queue is exclusive to another connection. */
+/** Whether the cluster has spared an object of another protocol. RabbitMQ has no text for that, so the cluster's stays. */
+export function isForeign({ message }: MeshError): boolean {
+  return message.includes("' belongs to another protocol: ")
+}
+
+/** For most commands, any other `Precondition` can only mean that the queue is exclusive to another connection. */
 export function ofQueue(host: Namespace, error: unknown, queue: string): unknown {
   if (queue === '' || hasCode(error, 'NotFound')) return notFound(host, 'queue', queue)
-  return hasCode(error, 'Precondition') ? locked(host, queue) : error
+  return hasCode(error, 'Precondition') && !isForeign(error) ? locked(host, queue) : error
 }

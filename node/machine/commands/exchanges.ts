@@ -24,6 +24,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
+import { foreignBindingRejection, foreignExchangeRejection, recordBinding } from './deletion/protocol-use.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams/streams.ts'
 
@@ -106,7 +107,7 @@ export function configureExchange({ state }: ApplyContext, _session: Session, fi
 
 export function deleteExchange(
   { state }: ApplyContext,
-  _session: Session,
+  session: Session,
   { exchange: name, ifUnused }: Fields,
 ): CommandResult {
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
@@ -114,6 +115,8 @@ export function deleteExchange(
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
   if (exchange.isBuiltIn) return reserved(state, name)
+  const foreign = foreignExchangeRejection(state, session, exchange)
+  if (foreign !== undefined) return foreign
   if (ifUnused && exchange.bindings.size > 0) {
     return { code: 'Precondition', message: `the exchange '${name}' is in use: bindings lead from it` }
   }
@@ -137,9 +140,15 @@ function reserved(state: State, name: string): Rejection {
 }
 
 export function bindExchange(context: ApplyContext, session: Session, fields: Fields): CommandResult {
-  const { state } = context
-  const binding = bindingOf(state, session, fields)
+  const binding = bindingOf(context.state, session, fields)
   if ('code' in binding) return binding
+  const result = addBinding(context, session, binding, fields)
+  if (result === undefined || !('code' in result)) recordBinding(context.state, session, binding)
+  return result
+}
+
+function addBinding(context: ApplyContext, session: Session, binding: QueueBinding, fields: Fields): CommandResult {
+  const { state } = context
   const { to } = binding
   if ('group' in to && to.group !== undefined) return boundGroup(to.name)
   const ifArguments = state.rules.hasExchangeOptions ? fields.ifArguments : undefined
@@ -209,6 +218,8 @@ export function unbindExchange(context: ApplyContext, session: Session, fields: 
   const { state } = context
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
+  const foreign = foreignBindingRejection(state, session, binding)
+  if (foreign !== undefined) return foreign
   const { to, key } = binding
   removeSuspended(state, binding)
   if (!isOfTopics(binding)) removeBinding(state, binding)

@@ -64,6 +64,8 @@ it('a stream and its groups survive, and it can still be trimmed', async () => {
     () => group.purge(),
     async () => (await channel()).deleteQueue(name),
     () => redis.del(name),
+    () => redis.xadd(name, 'MAXLEN', 0, '*', 'a', 'b'),
+    () => redis.xadd(name, 'MINID', Number.MAX_SAFE_INTEGER, '*', 'a', 'b'),
     () => redis.expire(name, 100),
     () => redis.xgroup('DESTROY', name, 'g'),
   ]

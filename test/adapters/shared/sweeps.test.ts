@@ -5,6 +5,7 @@ import { closeAfterTest } from '../../support/close-after-test.ts'
 import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
 import { REDIS_PORT, redisAt } from '../redis/cluster.ts'
 import { endpointOf, newName, queueAt, sqsAt, useCluster } from '../sqs/cluster.ts'
+import { snsAt } from '../sqs/topics.ts'
 
 const ignore = () => {}
 const mesh = useCluster(1, { ...KAFKA, ...REDIS_PORT, ...WITH_AMQP })
@@ -94,4 +95,22 @@ it('a protocol may purge a queue once it has used it', async () => {
   expect([await redis.del(name), (await sdk.queue(name).stats()).ready]).toEqual([1, 0])
   await (await channel()).assertQueue(`${prefix}-sqs`)
   expect(await (await channel()).deleteQueue(`${prefix}-sqs`)).toEqual({ messageCount: 1 })
+})
+
+it("AMQP deletes neither a topic of SNS nor the SDK's bindings, but unbinds what it has bound", async () => {
+  const { prefix, sdk } = await scene()
+  const [Name, queue] = [`${prefix}-topic`, `${prefix}-jobs`]
+  const sns = snsAt(endpointOf(mesh()))
+  await sns.createTopic({ Name })
+  await expect((await channel()).deleteExchange(Name)).rejects.toThrow('is a topic of SNS')
+  await sdk.queue(queue).declare()
+  await sdk.queue(queue).bind(queue)
+  await callApi(mesh().url('n1'), `bindings/%2F/e/amq.topic/q/${queue}/${queue}`, { method: 'DELETE' })
+  await expect((await channel()).unbindQueue(queue, 'amq.topic', queue)).rejects.toThrow('no AMQP client has used it')
+  await expect((await channel()).purgeQueue(queue)).rejects.toMatchObject({ code: 406 })
+  await sdk.publish(queue, 'x')
+  const amqp = await channel()
+  await amqp.bindQueue(queue, 'amq.topic', Name)
+  await amqp.unbindQueue(queue, 'amq.topic', Name)
+  await expect(sdk.publish(Name, 'x')).rejects.toMatchObject({ code: 'Unroutable' })
 })

@@ -44,6 +44,12 @@ function filled(world: World) {
   return { clients, countIn }
 }
 
+it("Kafka's refusal names the uses that count, since a fetch is none", () => {
+  const { clients } = filled(new World())
+  const effects = clients.get('kafka')!.control({ type: 'deleteStream', stream: 'sdk.s' })
+  expect(JSON.stringify(effects)).toContain('no Kafka client has created, configured or written to it')
+})
+
 /** The commands that delete, purge or list. With `isChoice` also those that name a limit or a trim for one object. */
 function drawRemoval(
   random: Chooser,

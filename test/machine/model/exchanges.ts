@@ -21,6 +21,7 @@ import {
   type ModelStream,
   matches,
 } from './state.ts'
+import { isOfAmqp, isSharedSource, isSpared } from './use.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>
@@ -88,6 +89,7 @@ export function applyExchangeCommand(
   }
   if (command.type === 'deleteExchange') {
     if (isBuiltIn(model, name)) return rejected('Forbidden')
+    if (isOfAmqp(model, session) && known!.protocol !== undefined) return rejected('Precondition')
     if (command.ifUnused && model.bindings.some((way) => way.from === name)) return rejected('Precondition')
     deleteExchange(model, name)
     return undefined
@@ -138,6 +140,8 @@ function applyBindingCommand(
   }
   if (queue?.owner !== undefined && queue.owner !== session) return rejected('Precondition')
   if (type === 'bindExchange' && queue?.group !== undefined) return rejected('Precondition')
+  if (type === 'unbindExchange' && target && isSharedSource(model, session, from) && isSpared(model, session, target))
+    return rejected('Precondition')
   const replaces = ifArguments !== undefined && model.machineVersion >= 5
   if (replaces && from === 'amq.topic') return rejected('Validation')
   if (from === 'amq.topic' && target !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {

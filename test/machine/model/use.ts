@@ -14,6 +14,12 @@ export function noteUse(model: ModelState, { protocol }: ModelSession, target: T
 export function noteCommand(model: ModelState, session: ModelSession, command: ControlCommand): void {
   if (/^(declareQueue|configureQueue|consume|receive|take)$/.test(command.type))
     noteUse(model, session, model.queueNamed((command as { queue: string }).queue))
+  if (
+    command.type === 'bindExchange' &&
+    command.queue !== undefined &&
+    isSharedSource(model, session, command.exchange)
+  )
+    noteUse(model, session, model.queueNamed(command.queue) ?? model.streamNamed(command.queue))
   if (command.type === 'addStreamReader' || (command.type === 'declareStream' && !command.validateOnly))
     noteUse(model, session, model.streamNamed(command.stream))
 }
@@ -22,6 +28,17 @@ export function noteCommand(model: ModelState, session: ModelSession, command: C
 export function isSpared(model: ModelState, { protocol }: ModelSession, target: Target): boolean {
   if (model.machineVersion < 10 || protocol !== 'amqp' || target.usedBy?.has(protocol)) return false
   return 'settings' in target ? !target.settings.amqp && target.owner === undefined : !target.amqp
+}
+
+export function isOfAmqp(model: ModelState, { protocol }: ModelSession): boolean {
+  return model.machineVersion >= 10 && protocol === 'amqp'
+}
+
+/** Whether an AMQP client names an exchange to which other protocols bind too. */
+export function isSharedSource(model: ModelState, session: ModelSession, exchange: string): boolean {
+  return (
+    isOfAmqp(model, session) && (exchange === 'amq.topic' || exchangeNamed(model, exchange)?.protocol !== undefined)
+  )
 }
 
 export function isInUse(model: ModelState, target: Target): boolean {

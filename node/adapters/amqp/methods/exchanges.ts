@@ -8,7 +8,7 @@ import type { AdapterHost } from '../../shared/adapter.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
-import { hasCode, named, notFound, reserved } from '../errors.ts'
+import { hasCode, isForeign, named, notFound, reserved } from '../errors.ts'
 import { differenceOf, readExchange } from '../mapping/exchange-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
 
@@ -59,7 +59,7 @@ export class Exchanges {
     const deleting = this.#raw
       .command({ type: 'deleteExchange', exchange: subject, ifUnused })
       .catch((error: unknown) => {
-        if (hasCode(error, 'Precondition'))
+        if (hasCode(error, 'Precondition') && !isForeign(error))
           throw new AmqpError(406, `${named(this.#host, 'exchange', exchange)} in use`)
         if (!hasCode(error, 'NotFound')) throw error
       })

@@ -3,17 +3,19 @@
  * tools list the queues and streams of all protocols, so a script that resets one broker would otherwise empty the
  * others. Redis's part of the rule is `isSpared` in redis/rules/key-names.ts.
  */
+import { TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import { Queue, type Session, type State, type Stream } from '../../state/state.ts'
+import { Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../../state/state.ts'
 import { precondition } from '../result.ts'
 
-/** Each protocol's bit in `usedBy`, which checkpoints store, and its name in errors. */
-const protocols = new Map<string, readonly [bit: number, title: string]>([
-  [Protocol.amqp, [1, 'AMQP']],
-  [Protocol.kafka, [2, 'Kafka']],
-  [Protocol.sqs, [4, 'SQS']],
+/** Each protocol's bit in `usedBy`, which checkpoints store, and how errors say that it has not used an object. */
+const protocols = new Map<string, readonly [bit: number, denial: string]>([
+  [Protocol.amqp, [1, 'no AMQP client has used it']],
+  // Fetches do not go through the log, and reading a topic gives no reason to delete it.
+  [Protocol.kafka, [2, 'no Kafka client has created, configured or written to it']],
+  [Protocol.sqs, [4, 'no SQS client has used it']],
 ])
 
 /** The commands that count as a use. So does a write by name. Listing and counting do not, since sweeps do both. */
@@ -43,8 +45,41 @@ export function recordUse(state: State, session: Session, { type, queue, stream,
 export function foreignRejection(state: State, session: Session, object: Queue | Stream): Rejection | undefined {
   const bit = useBitOf(state, session)
   if (bit === 0 || object.usedBy & bit || hasTracesOf(session.protocol, object)) return undefined
-  const [kind, title] = [object instanceof Queue ? 'queue' : 'stream', protocols.get(session.protocol)![1]]
-  return precondition(`the ${kind} '${object.name}' belongs to another protocol: no ${title} client has used it`)
+  const [kind, denial] = [object instanceof Queue ? 'queue' : 'stream', protocols.get(session.protocol)![1]]
+  return precondition(`the ${kind} '${object.name}' belongs to another protocol: ${denial}`)
+}
+
+/** Only SNS stores attributes with an exchange, and SNS sees no other exchanges. */
+export function foreignExchangeRejection(
+  state: State,
+  session: Session,
+  exchange: QueueExchange,
+): Rejection | undefined {
+  if (!isOfAmqp(state, session) || exchange.protocol === undefined) return undefined
+  return precondition(`the exchange '${exchange.name}' belongs to another protocol: it is a topic of SNS`)
+}
+
+/**
+ * Other protocols bind to `amq.topic` and to SNS's topics, so AMQP removes such a binding only from a queue or stream
+ * that it has used. Making one counts as a use, so that a client can undo it.
+ */
+export function foreignBindingRejection(state: State, session: Session, binding: QueueBinding): Rejection | undefined {
+  const target = sharedTargetOf(state, session, binding)
+  return target && foreignRejection(state, session, target)
+}
+
+export function recordBinding(state: State, session: Session, binding: QueueBinding): void {
+  const target = sharedTargetOf(state, session, binding)
+  if (target !== undefined) target.usedBy |= useBitOf(state, session)
+}
+
+function sharedTargetOf(state: State, session: Session, { from, to }: QueueBinding): Queue | Stream | undefined {
+  const isShared = isOfAmqp(state, session) && (from.name === TOPICS_EXCHANGE || from.protocol !== undefined)
+  return isShared && (to instanceof Queue || to instanceof Stream) ? to : undefined
+}
+
+function isOfAmqp({ rules }: State, { protocol }: Session): boolean {
+  return rules.sparesOtherProtocols && protocol === Protocol.amqp
 }
 
 /** Tells the protocol of an object that was imported from definitions, or that is older than `usedBy`. */

@@ -8,7 +8,7 @@ import type { Rejection } from '../../state/outcomes.ts'
 import { withEstimatedSize } from '../../state/size-estimate.ts'
 import { Queue, type Route, type State, settingOf } from '../../state/state.ts'
 import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
-import { lastIdsRejection, othersOf } from '../commands/streams.ts'
+import { lastIdsRejection, othersOf, ownTrimRejection } from '../commands/streams.ts'
 import { ensureStore } from '../commands/values.ts'
 import type { Commit } from '../resident/commit.ts'
 import { storeOf } from '../rules/key-names.ts'
@@ -30,7 +30,8 @@ export function capacityRejection(
   const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope, operations)]
   if (commit !== undefined && storeOf(state) !== undefined) keys.include(storeOf(state)!, commit)
   let i = scope.message
-  for (const operation of operations) {
+  for (let n = 0; n < operations.length; n++) {
+    const operation = operations[n]!
     const { type, name } = operation
     const end = i + messagesOf(operation)
     let rejection: Rejection | undefined
@@ -45,7 +46,7 @@ export function capacityRejection(
           : (keys.reserveCopies(frame.size(i), 1, 0) ?? lists.push(name, frame.countedSize(i)))
       }
     } else if (type === 'append') {
-      rejection = lastIdsRejection(state, operation)
+      rejection = lastIdsRejection(state, operation) ?? ownTrimRejection(state, operation, operations[n + 1])
       for (let j = i; j < end && state.usage.quotaOwner !== undefined; j++)
         rejection ??= keys.reserveCopies(frame.size(j), 0, 1)
       const others = othersOf(state, name)

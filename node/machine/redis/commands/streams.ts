@@ -14,6 +14,7 @@ import { appendRange, applyRetention, partitionFor, rangesOf } from '../../deliv
 import { deleteQueue } from '../../lifecycle/queues.ts'
 import { route } from '../../routing/route.ts'
 import type { Rejection } from '../../state/outcomes.ts'
+import { protectionRejection, streamProtectionRejection } from '../../state/protection.ts'
 import type { Route, State, Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { recountAsRouted } from '../counters.ts'
@@ -83,6 +84,31 @@ export function lastIdsRejection(state: State, { name, id, count }: Operation<'a
   if (stream.delayed === 0 && partition.openSpans === 0 && !isBound) return undefined
   if ((id === undefined ? partition.highestId : readId(id)) + BigInt(count) <= SHARED_ID_MAX) return undefined
   return precondition(`the id would leave '${name}' no ids for its delayed messages or for open Kafka transactions`)
+}
+
+/**
+ * Rejects an XADD whose own trim would empty a protected stream. The trim would be refused only after the entries are
+ * added, and XADD has no answer for that. `next` is the operation that follows.
+ */
+export function ownTrimRejection(
+  state: State,
+  append: Operation<'append'>,
+  next: Operation | undefined,
+): Rejection | undefined {
+  if (
+    next?.type !== 'trim' ||
+    !next.isChained ||
+    !state.rules.protectsStoredMessages ||
+    state.protectedPatterns.length === 0
+  )
+    return undefined
+  const stream = state.streams.get(append.name)
+  if (stream === undefined && !append.creates) return undefined
+  const given = append.id === undefined ? BigInt(Math.floor(state.wallMs)) << 64n : readId(append.id)
+  const first = stream === undefined ? given : firstIdOf(stream.partitions[0]!, append, state.wallMs)
+  if (typeof first !== 'bigint') return undefined
+  if (next.id === undefined ? next.length !== 0 : readId(next.id) < first + BigInt(append.count)) return undefined
+  return stream === undefined ? protectionRejection(state, append) : streamProtectionRejection(state, stream)
 }
 
 function firstIdOf(
