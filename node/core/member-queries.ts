@@ -14,6 +14,7 @@ import { formatHostPort } from '../config/address.ts'
 import type { ClientSession } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Members } from '../gateway/queries/listings.ts'
+import { FOLLOWED } from '../gateway/queries/use.ts'
 import type { MemberAnswers, MemberQuery } from '../peers/member-query.ts'
 import type { Replica } from '../replica/replica.ts'
 
@@ -75,11 +76,17 @@ export class MemberQueries implements Members {
     return new Set(answers.flatMap((sessions) => sessions ?? []))
   }
 
-  async followed(streams: readonly number[]): Promise<number[]> {
+  async followed(streams: readonly number[]): ReturnType<Members['followed']> {
     const { own, replica } = this.#options
     const nodes = replica.machine.version >= featureVersions.sharedUse ? this.#members : [own]
     const answers = await Promise.all(nodes.map((node) => this.#ask(node, { kind: 'followed', streams })))
-    return answers.flatMap((followed) => followed ?? [])
+    const [stream] = answers.flatMap((followed) => followed ?? [])
+    if (stream !== undefined) return { stream, use: FOLLOWED }
+    // A node without a boot has never had a client.
+    const alive = [...replica.machine.sessions.boots()].filter(({ lost }) => !lost).map(({ node }) => node)
+    const silent = nodes.find((node, i) => answers[i] === undefined && alive.includes(node))
+    if (silent === undefined || streams[0] === undefined) return undefined
+    return { stream: streams[0], use: `the node ${silent} does not answer, and may have a reader of it` }
   }
 
   /** Resolves with undefined if the member does not answer. */

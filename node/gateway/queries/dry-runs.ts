@@ -10,7 +10,6 @@ import type { DryRun, Machine } from '../../machine/index.ts'
 import type { Expendable, HeapWatch } from '../../memory/heap-watch.ts'
 import type { ClientSession } from '../client-session.ts'
 import type { Members } from './listings.ts'
-import { FOLLOWED } from './use.ts'
 
 const MIB = 1024 * 1024
 /** The memory of all dry runs on a node that does not measure its heap. */
@@ -155,9 +154,11 @@ function tooLarge(bytesMax: number): MeshError {
 /** Rejects if an object that the dry run has pruned is in use in a way that its commands could not tell. */
 async function checkPruned(run: DryRun, members: Members | undefined): Promise<void> {
   const { prunedStreams } = run
-  const [followed] = (prunedStreams.size > 0 && (await members?.followed([...prunedStreams.keys()]))) || []
+  const followed = prunedStreams.size > 0 ? await members?.followed([...prunedStreams.keys()]) : undefined
   const problem =
-    followed === undefined ? run.danglingRoute() : `the stream '${prunedStreams.get(followed)}' is in use: ${FOLLOWED}`
+    followed === undefined
+      ? run.danglingRoute()
+      : `the stream '${prunedStreams.get(followed.stream)}' is in use: ${followed.use}`
   if (problem !== undefined) throw new MeshError('Precondition', `nothing was imported: ${problem}`)
 }
 

@@ -44,8 +44,8 @@ export interface Members {
   describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
   /** Finds the sessions whose protocol or address contains the text. */
   search(text: string): Promise<ReadonlySet<number>>
-  /** Returns those of the streams' ids that clients follow without a group, at any member that answers. */
-  followed(streams: readonly number[]): Promise<number[]>
+  /** Finds one of the streams that a client follows without a group, or may follow at a member that does not answer. */
+  followed(streams: readonly number[]): Promise<{ readonly stream: number; readonly use: string } | undefined>
   /** Closes the session's connection. Rejects with MeshError NotFound, Timeout or Unsupported. */
   close(session: number): Promise<void>
 }

@@ -9,5 +9,5 @@ export const FOLLOWED = `a reader or watcher has followed it in the last ${FOLLO
 export async function useOf(machine: Machine, members: Members, name: string): Promise<string | undefined> {
   const [use, stream] = [machine.health.useOf(name), machine.streams.idOf(name)]
   if (use !== undefined || stream === undefined) return use
-  return (await members.followed([stream])).length > 0 ? FOLLOWED : undefined
+  return (await members.followed([stream]))?.use
 }
