@@ -53,6 +53,21 @@ describe('the diff', () => {
     ])
   })
 
+  it("has a queue's new dead-letter strategy, which an import applies, and which a file need not repeat", async () => {
+    const fileWith = (amqp: Record<string, string>) => ({ queues: [{ queue: 'q', settings: { amqp } as object }] })
+    const plain = { 'x-queue-type': 'quorum' }
+    const chosen = { ...plain, 'x-dead-letter-strategy': 'at-least-once' }
+    await admin.importDefinitions(fileWith(plain))
+    expect(summaryOf(await admin.diffDefinitions(fileWith(chosen)))).toEqual(['change queue q'])
+    for (const amqp of [chosen, plain]) {
+      await admin.importDefinitions(fileWith(amqp))
+      expect((await admin.exportDefinitions()).queues).toContainEqual(
+        expect.objectContaining({ queue: 'q', settings: expect.objectContaining({ amqp: chosen }) }),
+      )
+    }
+    await expect(admin.importDefinitions(fileWith({ ...chosen, 'x-queue-type': 'classic' }))).rejects.toThrow('amqp')
+  })
+
   it('shows a new order of overrides only if it decides which one wins', async () => {
     const overrides = (...patterns: string[]) => ({
       settings: patterns.map((queues) => ({ queues, settings: { ttlMs: 9 } })),
@@ -247,14 +262,15 @@ describe('pruning', () => {
     await expectRefusal({}, "the exchange 'shop.x' is in use")
   })
 
-  it('shows the schedules that go with their owner, and is refused if the file has one', async () => {
+  it('keeps the schedules of a pruned user, and is refused if the file has one', async () => {
     const schedules = [{ schedule: 'nightly', everyMs: 9e8, topic: 't', message: 'AAE=', owner: 'shop.old' }]
     await admin.importDefinitions({ users: [{ user: 'shop.old' }], schedules })
-    expect(summaryOf(await admin.diffDefinitions({}, { prune }))).toEqual([
-      'remove user shop.old',
-      'remove schedule nightly',
-    ])
+    const diff = await admin.diffDefinitions({}, { prune })
+    expect(summaryOf(diff)).toEqual(['remove user shop.old'])
+    expect(diff.warnings).toEqual([expect.stringContaining("the schedule 'nightly' will be paused")])
     await expectRefusal({ schedules }, "its owner 'shop.old' would be pruned")
+    await admin.importDefinitions({}, { prune })
+    expect(await client.getSchedule('nightly')).toBeDefined()
   })
 })
 

@@ -5,6 +5,7 @@
  */
 
 import { MeshError } from '../../../wire/errors.ts'
+import { featureVersions } from '../../../wire/features.ts'
 import { type ControlCommand, isRemoval } from '../../../wire/frames/control.ts'
 import type { QueryRequest } from '../../../wire/frames/queries.ts'
 import { defaultOf, type LimitName } from '../../../wire/model/cluster-limits.ts'
@@ -125,7 +126,8 @@ async function prepare(
   const wantsPlan =
     isExact || onPlan || namesStrategy(given) || (importer?.logins !== undefined && !isDryRun && !skipsPlan)
   const cluster = wantsPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
-  const chosen = withoutUnchosen(given, cluster?.definitions)
+  const hasStrategies = session.machineVersion.isInForce(featureVersions.deadLetterStrategies)
+  const chosen = withoutUnchosen(given, cluster?.definitions, hasStrategies)
   const wanted = cluster ? withClosedHosts(chosen, cluster.definitions, prune) : chosen
   const plan = cluster && planImport(wanted, cluster, prune, importer ?? { user: '' })
   if (plan !== undefined) {

@@ -5,6 +5,7 @@
 
 import { defaults, limits } from '../../../wire/limits.ts'
 import { defaultOf, LIMIT_NAMES, type LimitName } from '../../../wire/model/cluster-limits.ts'
+import { withoutStrategy } from '../../../wire/model/dead-letter-strategy.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { covers, overlaps } from '../../../wire/model/permissions/patterns.ts'
 import { plainPermissions } from '../../../wire/model/permissions/types.ts'
@@ -256,9 +257,8 @@ class Planner {
         )
       }
       if (!removed.has(keyOf({ kind: 'user', name: owner as string }))) continue
-      // Removing a user removes that user's schedules.
       if (this.#file.has(key)) this.#problem(row, `its owner '${owner}' would be pruned; name another owner`)
-      else this.#remove(row)
+      else this.#warnings.add(`the schedule '${row.name}' will be paused, since its owner '${owner}' is pruned`)
     }
   }
 
@@ -299,7 +299,8 @@ function unsetValueOf({ kind, name }: Row, field: string): unknown {
 /** Whether the commands of an import can give this field of an existing object the new value. */
 function canChange({ kind, fields }: Row, field: string, old: unknown, value: unknown): boolean {
   if (kind === 'exchange') return field === 'protocol'
-  if (kind === 'queue') return !['durable', 'group.stream', 'settings.maxPriority', 'settings.amqp'].includes(field)
+  if (field === 'settings.amqp') return isSame(withoutStrategy(old), withoutStrategy(value))
+  if (kind === 'queue') return !['durable', 'group.stream', 'settings.maxPriority'].includes(field)
   if (kind !== 'stream' || field === 'segmentBytes' || (field === 'maxKeys' && !fields.keys)) return true
   if (['retention', 'compacted', 'config', 'amqp'].includes(field)) return false
   // A declaration only extends a stream. Null is a retention without this limit.

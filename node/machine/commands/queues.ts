@@ -2,6 +2,7 @@
 
 import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
+import { withoutStrategy } from '../../../wire/model/dead-letter-strategy.ts'
 import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import { Protocol, QUEUE_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
 import {
@@ -152,7 +153,10 @@ export function configureQueue(
     if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
     const isFirstOfProtocol = !isKept && state.rules.mergesDefaults && (merges || onlyAdds || existing.isTransient)
     const open = isFirstOfProtocol && { maxPriority: changes.maxPriority }
-    const is = { durable: existing.durable, exclusive: existing.owner !== undefined, ...open, ...present }
+    const mayChangeStrategy =
+      !isKept && state.rules.keepsFailedMessages && isSameButStrategy(present.amqp, changes.amqp)
+    const strategy = mayChangeStrategy && { amqp: changed.amqp }
+    const is = { durable: existing.durable, exclusive: existing.owner !== undefined, ...open, ...present, ...strategy }
     const wanted = isKept ? { durable: true, exclusive: false, ...changed, ...settings } : settings
     const difference =
       differenceOf(is, wanted, isKept) ??
@@ -192,6 +196,10 @@ export function configureQueue(
   countUse(state, queue)
   markDirty(state, queue)
   return undefined
+}
+
+function isSameButStrategy(a: unknown, b: unknown): boolean {
+  return isObject(a) && isObject(b) && settingText(withoutStrategy(a)) === settingText(withoutStrategy(b))
 }
 
 function isSameSetting(a: QueueSettings, b: QueueSettings, name: string): boolean {

@@ -214,6 +214,9 @@ export function configure(
       exclusive: existing.owner !== undefined,
       ...(!isKept && (shares || onlyAdds) && 'maxPriority' in given && { maxPriority: given.maxPriority }),
       ...before,
+      ...(!isKept &&
+        model.machineVersion >= 10 &&
+        differsInStrategy(before?.amqp, given.amqp) && { amqp: settings.amqp }),
     }
     if (onlyAdds && !isDeepStrictEqual({ ...settings, ...before }, settings))
       return { code: 'Precondition', message: ANY_TEXT }
@@ -375,4 +378,9 @@ function takeOver(model: ModelState, name: string, successor: ModelSession, dura
   for (const consumer of model.consumers.filter((each) => each.queue === queue && each.session === owner))
     endConsumer(model, consumer)
   queue.owner = successor
+}
+
+function differsInStrategy(...declarations: unknown[]): boolean {
+  const [a, b] = declarations.map((each) => each && { ...each, 'x-dead-letter-strategy': undefined })
+  return Boolean(a) && isDeepStrictEqual(a, b)
 }
