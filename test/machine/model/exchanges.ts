@@ -11,6 +11,7 @@ import { has } from './permissions.ts'
 import { alternateWithPolicies } from './policies.ts'
 import { excessOf, excessOfAttributes, ownerOfBinding, recordedUser } from './quotas.ts'
 import { areSettings } from './settings.ts'
+import { isOfAmqp, isSharedSource, isSpared } from './spared.ts'
 import {
   ANY_TEXT,
   type ModelBinding,
@@ -21,7 +22,6 @@ import {
   type ModelStream,
   matches,
 } from './state.ts'
-import { isOfAmqp, isSharedSource, isSpared } from './use.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>

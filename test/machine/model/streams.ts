@@ -16,6 +16,7 @@ import { isProtectedStream, wouldDelete } from './protected-messages.ts'
 import { deleteQueue, endOverride, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, hasDiskQuota } from './quotas.ts'
 import { streamAppeared } from './revocation.ts'
+import { isSpared } from './spared.ts'
 import {
   ANY_TEXT,
   type LoggedMessage,
@@ -26,7 +27,7 @@ import {
   type ModelStream,
 } from './state.ts'
 import { DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
-import { isInUse, isSpared } from './use.ts'
+import { isInUse } from './use.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 export type StreamCommand = Exclude<Extract<ModelCommand, { readonly stream: string }>, { readonly queue: string }>

@@ -2,6 +2,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { exchangeNamed, needsHeaders, queuesReached, streamsReached } from './exchanges.ts'
 import { alternateWithPolicies } from './policies.ts'
+import { isSharedSource } from './spared.ts'
 import type { ModelQueue, ModelSession, ModelState, ModelStream } from './state.ts'
 
 type Target = ModelQueue | ModelStream
@@ -22,23 +23,6 @@ export function noteCommand(model: ModelState, session: ModelSession, command: C
     noteUse(model, session, model.queueNamed(command.queue) ?? model.streamNamed(command.queue))
   if (command.type === 'addStreamReader' || (command.type === 'declareStream' && !command.validateOnly))
     noteUse(model, session, model.streamNamed(command.stream))
-}
-
-/** Of the protocols that spare what they have not used, only AMQP has sessions in the random logs. */
-export function isSpared(model: ModelState, { protocol }: ModelSession, target: Target): boolean {
-  if (model.machineVersion < 10 || protocol !== 'amqp' || target.usedBy?.has(protocol)) return false
-  return 'settings' in target ? !target.settings.amqp && target.owner === undefined : !target.amqp
-}
-
-export function isOfAmqp(model: ModelState, { protocol }: ModelSession): boolean {
-  return model.machineVersion >= 10 && protocol === 'amqp'
-}
-
-/** Whether an AMQP client names an exchange to which other protocols bind too. */
-export function isSharedSource(model: ModelState, session: ModelSession, exchange: string): boolean {
-  return (
-    isOfAmqp(model, session) && (exchange === 'amq.topic' || exchangeNamed(model, exchange)?.protocol !== undefined)
-  )
 }
 
 export function isInUse(model: ModelState, target: Target): boolean {
