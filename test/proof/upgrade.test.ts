@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
+import { PREVIOUS_RELEASE } from '../../wire/release.ts'
 import { importReleased, releasedBin } from '../releases/released.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
@@ -122,8 +123,8 @@ it.each(hasAllRuns ? [false, true] : [true])(
   HANG_MS,
 )
 
-it.runIf(hasAllRuns)(
-  'has the state of the previous release, finalizes only without it, and is then refused by it',
+it.each(hasAllRuns ? [PREVIOUS_RELEASE] : [])(
+  'has the state of %s, finalizes only without it, and is then refused by it',
   async () => {
     const released = releasedBin()
     const running = await startCluster({}, 3, released)

@@ -380,7 +380,7 @@ export class PublishFrame {
    */
   orderedEnd(i: number, end: number): number {
     const attributes = this.#attributes
-    if (attributes === undefined) return end
+    if (attributes === undefined || !(attributes.isOrdered || attributes.hasDedupIds)) return end
     let next = i + 1
     while (next < end && attributes.isOrderedAlike(next, i)) next++
     return next
