@@ -69,6 +69,8 @@ export interface DrainReport {
 
 const DRAIN_TIMEOUT_MS = 30_000
 const CLOSE_MS = 2_000
+/** How long `close` waits for the end of its session, if the cluster has already let earlier calls time out. */
+const UNANSWERED_MS = 250
 /** The share of the `close` timeout in which responders may finish their replies. */
 const ANSWER_SHARE = 0.75
 /** If `connect` takes longer than this many milliseconds, it logs what it is waiting for. */
@@ -587,7 +589,7 @@ export class Client implements AsyncDisposable {
     if (this.#session.isAttached || publisher.hasPublishes) {
       await within(this.#clock, timeoutMs, Promise.all([answered, this.#outcomes()]))
     }
-    const leftMs = untilMs - this.#clock.now()
+    const leftMs = Math.min(untilMs - this.#clock.now(), publisher.sequencer.isUnanswered ? UNANSWERED_MS : timeoutMs)
     if (this.#session.isAttached && leftMs > 0) {
       this.#session.cancelConsumers()
       await within(this.#clock, leftMs, publisher.command({ type: 'closeSession' }, leftMs))

@@ -1,10 +1,13 @@
 /** The entry point for services that embed a node: `import { startNode } from 'meshmq/node'`. */
 import type { Client, ConnectOptions } from '../client/index.ts'
+import { MeshError } from '../wire/errors.ts'
 import type { adapters } from './adapters/list.ts'
 import type { OptionsOfAdapters } from './adapters/shared/adapter.ts'
 import type { NodeStatus } from './admin/index.ts'
 import type { BaseNodeOptions } from './config/config.ts'
-import { Node } from './server.ts'
+import { embeddedNodeOf } from './embedded-node.ts'
+import { startOnThread } from './thread/host.ts'
+import { fieldsOf } from './thread/values.ts'
 
 export type { Role } from '../raft/index.ts'
 export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from './admin/index.ts'
@@ -15,9 +18,8 @@ export type { BucketOptions } from './config/bucket.ts'
 export type { AdapterOptions, TlsOptions } from './config/config.ts'
 export type { IssuerOptions } from './config/issuers.ts'
 export type { LogFields, Logger, LogLevel } from './logging/logger.ts'
-export { type BackupVerification, backupNode, verifyBackup } from './offline/backups.ts'
-export { repairNode } from './offline/repair.ts'
-export { restoreNode } from './offline/restore.ts'
+export type { BackupVerification } from './offline/backups.ts'
+export { backupNode, repairNode, restoreNode, verifyBackup } from './offline/on-demand.ts'
 export type { RepairReport } from './storage/repair.ts'
 
 /**
@@ -26,7 +28,18 @@ export type { RepairReport } from './storage/repair.ts'
  *
  * The limits of messages, queues and clients are the same on all nodes and cannot be configured.
  */
-export interface NodeOptions extends BaseNodeOptions, OrUndefined<OptionsOfAdapters<typeof adapters>> {}
+export interface NodeOptions extends BaseNodeOptions, OrUndefined<OptionsOfAdapters<typeof adapters>> {
+  /**
+   * Only for `startNode`. With `false` the node shares the event loop and the heap of the service, which suits tests and
+   * services that never block. Default: true, so the node runs on a worker thread.
+   */
+  readonly thread?: boolean | undefined
+  /**
+   * Only for `startNode`. If the service's event loop is blocked for this long, the node's thread disconnects the
+   * service's clients, so that their messages go to other consumers. Default: 600,000.
+   */
+  readonly blockedMsMax?: number | undefined
+}
 
 type OrUndefined<Options> = { [Name in keyof Options]: Options[Name] | undefined }
 
@@ -55,6 +68,9 @@ export interface MeshNode {
   /**
    * Returns the node's status, as `/status` does. `stateHash` adds a hash of the replicated state, for comparing nodes.
    * Computing it blocks the node while it reads the whole state; `GET /status` computes it without blocking.
+   *
+   * The call waits for the node's thread: up to 50 ms, or a minute for the hash. Without an answer it returns an earlier
+   * status, which has `stale: true` and no hash. A thread that has stopped computes no hash.
    */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
   /**
@@ -63,31 +79,28 @@ export interface MeshNode {
    */
   stop(): Promise<void>
   /**
-   * Rejects when the node has stopped itself after a disk failure, corruption or a violated invariant. An unhandled
-   * rejection ends the process. Never resolves.
+   * Rejects when the node has stopped itself after a disk failure, corruption, a full heap or a violated invariant. An
+   * unhandled rejection ends the process. Never resolves.
    */
   readonly failed: Promise<never>
 }
 
 /**
- * Starts a node in this process. Resolves when the node listens. Members may start in any order (see `ready`).
+ * Starts a node in this process, on a thread of its own. Resolves when the node listens. Members may start in any order
+ * (see `ready`).
  *
  * Rejects with MeshError: `Validation` for invalid options, `Precondition` for a port in use. Rejects with a storage
  * error if the data directory is corrupt, is in use, or belongs to another node.
  */
 export async function startNode(options: NodeOptions): Promise<MeshNode> {
-  const node = await Node.start(options)
-  const { adapterPorts } = node
-  return {
-    id: node.config.id,
-    url: node.url,
-    port: node.address.port,
-    adapterPorts,
-    amqpPort: adapterPorts.amqp,
-    ready: () => node.ready(),
-    connect: (clientOptions) => node.connect(clientOptions),
-    status: (wants) => node.status(wants),
-    stop: () => node.stop(),
-    failed: node.failed,
-  }
+  const { thread = true, blockedMsMax = 600_000, ...others } = fieldsOf(options ?? {})
+  if (typeof thread !== 'boolean') throw new MeshError('Validation', 'thread: must be true or false')
+  if (!Number.isSafeInteger(blockedMsMax) || blockedMsMax < 1)
+    throw new MeshError(
+      'Validation',
+      'blockedMsMax: must be a whole number of milliseconds, at least 1, without a unit',
+    )
+  if (thread) return startOnThread(others, blockedMsMax)
+  const { Node } = await import('./server.ts')
+  return embeddedNodeOf(await Node.start(others))
 }

@@ -47,6 +47,7 @@ import { Diagnostics } from './members/diagnostics.ts'
 import { HeapWatch } from './memory/heap-watch.ts'
 import { ProcessHeap } from './memory/process-heap.ts'
 import { descriptorLimit, FileDescriptors, openDescriptors } from './net/file-descriptors.ts'
+import type { FrameSocket } from './net/frame-socket.ts'
 import { Certificates } from './net/tls/certificates.ts'
 import { selfOf } from './peers/handshake.ts'
 import { Mesh } from './peers/mesh.ts'
@@ -61,7 +62,7 @@ import { nodeFiles } from './storage/files/node-files.ts'
 import { retryingFiles } from './storage/files/retrying-files.ts'
 import { ShortageRetry } from './storage/files/shortage-retry.ts'
 import { type NodeStorage, openStorage } from './storage/open-storage.ts'
-import { LevelStore } from './storage/store/level-store.ts'
+import { LevelStore, type LevelStoreOptions } from './storage/store/level-store.ts'
 
 /** While file descriptors or memory are exhausted, the error is logged at most once in this many milliseconds. */
 const LOG_INTERVAL_MS = 10_000
@@ -72,6 +73,9 @@ const generateLabel = customAlphabet(labelAlphabet, LABEL_CHARS)
 export interface NodeExtras<List extends AdapterList> {
   /** The file system. Default: the real one. */
   readonly files?: Files
+  /** The same file system, for the log. Default: `files`. */
+  readonly logFiles?: Files
+  readonly claimLockFile?: LevelStoreOptions['claimLockFile']
   /** The protocol adapters that the options can enable. Default: those of node/adapters/list.ts. */
   readonly adapters?: List
 }
@@ -97,12 +101,25 @@ export class Node {
    * messages are safe. An unhandled rejection ends the process. Never resolves.
    */
   readonly failed: Promise<never>
+  #onStopped = () => {}
+  /** Resolves when the node has stopped, for whatever reason. */
+  readonly stopped = new Promise<void>((resolve) => {
+    this.#onStopped = resolve
+  })
   readonly #storage: NodeStorage
   readonly #heap: HeapWatch
   readonly #metrics: NodeMetrics
   readonly #repeatedLines: RepeatedLines
   /** The random token with which in-process clients log in by default. It grants all permissions. */
   readonly #ownToken = nanoid()
+  /** The node's services for the program that embeds it. */
+  readonly host = {
+    token: this.#ownToken,
+    adopt: (socket: FrameSocket): void => this.#core.gateway.adoptHost(socket),
+    reportProblem: (problem: string | undefined): void => {
+      this.#core.report.hostProblem = problem
+    },
+  }
   readonly #clocks = new PeerClocks(Date.now, systemClock.now)
   readonly #diagnostics: Diagnostics
   readonly #mesh: Mesh
@@ -115,7 +132,7 @@ export class Node {
     hasMessageQuotas: (user) => this.#core.replica.machine.users.hasMessageQuotas(user),
     connect: (signal, user) => {
       const options = { name: 'http', logger: false, signal } as const
-      if (user === undefined) return this.connect(options)
+      if (user === undefined) return this.#connectTo(this.#core.gateway, options)
       // All identities of one trust rule share this client, so it has no deadline. Each request checks its own.
       const verifiedUser = { name: user.name, proof: user.proof! }
       const remote = { address: undefined, bufferedBytes: 0, onDrain: () => () => {}, verifiedUser }
@@ -153,9 +170,11 @@ export class Node {
     }
     const storage = await openStorage({
       files,
+      logFiles: extras.logFiles ? retryingFiles(extras.logFiles, shortageRetry) : files,
       dataDir: config.dataDir,
       nodeId: config.id,
-      openStore: (directory) => LevelStore.open({ files, directory, onFailure, shortageRetry }),
+      openStore: (directory) =>
+        LevelStore.open({ files, directory, onFailure, shortageRetry, claimLockFile: extras.claimLockFile }),
       group: GROUP,
       alone: Object.keys(config.cluster).length === 1,
       segmentBytes: config.segmentBytes,
@@ -429,13 +448,17 @@ export class Node {
 
   /** Connects an in-process SDK client. By default it has all permissions. */
   connect(options: Omit<ConnectOptions, 'servers'> = {}): Promise<Client> {
+    return this.#connectTo(this.host, options)
+  }
+
+  #connectTo(gateway: { adopt(socket: FrameSocket): void }, options: Omit<ConnectOptions, 'servers'>): Promise<Client> {
     const byDefault = options.user === undefined ? { token: this.#ownToken } : {}
-    return connectWith(inProcessSockets(this.#core.gateway), { servers: this.url, ...byDefault, ...options })
+    return connectWith(inProcessSockets(gateway), { servers: this.url, ...byDefault, ...options })
   }
 
   /** Drains the clients, leaves the mesh and closes the log. Idempotent. */
   stop(): Promise<void> {
-    this.#stopped ??= this.#close()
+    this.#stopped ??= this.#close().finally(this.#onStopped)
     return this.#stopped
   }
 

@@ -24,7 +24,8 @@ export const entryPoints = {
 export async function bundleLibrary(folder) {
   const { metafile } = await build({
     absWorkingDir: root,
-    entryPoints,
+    // No program imports the thread of an embedded node. node/thread/spawn.ts finds it by this name.
+    entryPoints: { ...entryPoints, thread: 'node/thread/worker.ts' },
     outdir: folder,
     bundle: true,
     splitting: true,

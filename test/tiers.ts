@@ -53,7 +53,7 @@ const withProcesses = words(`
   storage/process-lock storage/volume-space testing/process`)
 
 /** CI runs these however long they take. */
-const alwaysInCi = words('proof/ releases/ adapters/redis/resident system/steps/')
+const alwaysInCi = words('proof/ releases/ embedding/ adapters/redis/resident system/steps/')
 /** The exceptions, which take a minute or more each. CI keeps the rolling upgrade and the failovers with the SDK. */
 const longProofs = words('proof/client-death proof/outage proof/upgrade-bucket proof/upgrade-protocols')
 

@@ -16,7 +16,7 @@ const listen = '127.0.0.1:0'
 const adapters = { amqp: { listen }, kafka: { listen }, sqs: { listen }, redis: { listen } }
 const address = `127.0.0.1:${await freePort()}`
 const place = { id: 'n1', listen: address, cluster: { n1: `ws://${address}` }, dataDir: process.argv[2]! }
-const node = await startNode({ ...place, ...adapters, logger: 'error' })
+const node = await startNode({ ...place, ...adapters, thread: false, logger: 'error' })
 await node.ready()
 process.on('message', async () => process.send!(await liveMemory()))
 process.on('disconnect', () => process.exit())

@@ -29,8 +29,14 @@ export const systemClock: Clock = {
   now: () => performance.now(),
   wallMs: () => Date.now(),
   setTimer(ms, callback) {
-    const timer = setTimeout(callback, Math.min(ms, TIMER_MS_MAX))
-    return () => clearTimeout(timer)
+    // After the event loop was blocked, Node runs the due timers before it reads any socket or port. A call would then
+    // time out although its answer came in time. So the callback waits for those events, which may cancel it.
+    let isCancelled = false
+    const timer = setTimeout(() => systemClock.defer(() => isCancelled || callback()), Math.min(ms, TIMER_MS_MAX))
+    return () => {
+      isCancelled = true
+      clearTimeout(timer)
+    }
   },
   // Browsers have no setImmediate. A microtask batches the frames of one event's handlers, which is enough for a
   // browser's load.

@@ -7,6 +7,8 @@
 export interface Socket {
   /** The bytes received so far, including those of an incomplete frame. Absent if the platform does not report them. */
   readonly bytesRead?: number | undefined
+  /** True if the node runs in this process, and so keeps the session however long the client is silent. */
+  readonly isInProcess?: boolean
   /** Sends a frame. Never throws, and does nothing after the close. The socket takes ownership of the bytes. */
   send(frame: Uint8Array): void
   /** True if `send` keeps no reference to frames above 1 KiB, so that the client may reuse their buffers. */

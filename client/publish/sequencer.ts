@@ -162,6 +162,11 @@ export class Sequencer {
     return false
   }
 
+  /** Whether some publishes or commands were sent without an outcome, and no caller waits for any of them any more. */
+  get isUnanswered(): boolean {
+    return this.#frames.size > 0 && this.#oldestPending() === undefined
+  }
+
   isSent(item: Outgoing): boolean {
     for (const { items } of this.#frames) if (items.includes(item)) return true
     return false
@@ -171,7 +176,7 @@ export class Sequencer {
   barrier(): Promise<void> {
     return new Promise((resolve) => {
       this.#barriers.push({ ordinal: this.#pushed, resolve })
-      this.#resolveBarriers()
+      this.resolveBarriers()
     })
   }
 
@@ -218,7 +223,7 @@ export class Sequencer {
       this.#unsent.retain((each) => !each.isOver)
       this.#withdrawn = 0
     }
-    this.#resolveBarriers()
+    this.resolveBarriers()
   }
 
   /**
@@ -314,7 +319,7 @@ export class Sequencer {
     for (const { first, items, completed } of frames) {
       for (let i = completed; i < items.length; i++) this.#giveUp(items[i]!, first + i, error)
     }
-    this.#resolveBarriers()
+    this.resolveBarriers()
   }
 
   /** Called when the client closes. Wakes all callers that wait for outcomes or for buffer space. */
@@ -434,7 +439,7 @@ export class Sequencer {
       // No frame has reported these outcomes as seen.
       this.#retained = retained
       this.#giveUp(item, 0, unencodable(item.command!.type, cause))
-      return this.#resolveBarriers()
+      return this.resolveBarriers()
     }
     this.#sendFrame({ first, items: [item], bytes, isControl: true, completed: 0 }, send)
   }
@@ -472,7 +477,7 @@ export class Sequencer {
       releaseBuffer(frame.bytes)
       this.#frames.shift()
     }
-    this.#resolveBarriers()
+    this.resolveBarriers()
   }
 
   /** Wakes the callers that wait for buffer space. */
@@ -480,16 +485,16 @@ export class Sequencer {
     if (this.#onProgress.length > 0) for (const notify of this.#onProgress.splice(0)) notify()
   }
 
-  #resolveBarriers(): void {
+  /** Call it also when items have timed out: a barrier does not wait for those, although they may still be applied. */
+  resolveBarriers(): void {
     this.notifyProgress()
     if (this.#barriers.length === 0) return
-    const oldest = this.#frames.first?.items[0] ?? this.#oldestUnsent()
-    const passed = oldest === undefined ? this.#pushed : oldest.ordinal - 1
+    const passed = (this.#oldestPending()?.ordinal ?? this.#pushed + 1) - 1
     while (this.#barriers.length > 0 && this.#barriers[0]!.ordinal <= passed) this.#barriers.shift()!.resolve()
   }
 
-  #oldestUnsent(): Outgoing | undefined {
-    for (const item of this.#unsent) if (!item.isOver) return item
+  #oldestPending(): Outgoing | undefined {
+    for (const { item } of this.outstanding()) if (!item.isOver) return item
     return undefined
   }
 }

@@ -39,6 +39,8 @@ export interface AdminSource {
 
 /** The status of a node at one moment. `/status` returns it as JSON. */
 export interface NodeStatus {
+  /** Only from `MeshNode.status`: the node's thread did not answer in time or has ended, and this is an earlier status. */
+  readonly stale?: true
   /** The node's id. */
   readonly node: string
   /** The version of the meshmq package. */

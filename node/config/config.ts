@@ -11,7 +11,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { adaptIfPino } from '../../wire/pino-adapter.ts'
-import { type Logger, type LogLevel, logLevels, silentLogger } from '../logging/logger.ts'
+import { isLogger, type Logger, type LogLevel, logLevels, silentLogger } from '../logging/logger.ts'
 import { standardLogger } from '../logging/standard-logger.ts'
 import { type HostPort, isLoopbackHost, isOrigin, parseHostPort, parseSubnet, withScheme } from './address.ts'
 import { type BucketOptions, bucketSchema } from './bucket.ts'
@@ -156,7 +156,7 @@ export interface BaseNodeOptions {
   readonly drainMs?: number | undefined
   /**
    * How long a node without a leader keeps its clients. It then closes their sockets, so that they try other nodes.
-   * Default: 5,000, or five election timeouts if that is longer.
+   * Those of `node.connect` stay. Default: 5,000, or five election timeouts if that is longer.
    */
   readonly leaderlessCloseMs?: number | undefined
 
@@ -215,9 +215,10 @@ export interface BaseNodeOptions {
    */
   readonly diskReserveBytes?: number | undefined
   /**
-   * The budget for the process's JavaScript heap, including the objects of an application that embeds the node. When
-   * 40% of it is in use, the node raises the cluster's memory alarm, and publishes are rejected with `DiskFull`. With 0
-   * the node only warns. `meshmq start` uses the whole heap unless this is set. Default: 0 MiB.
+   * The budget for the node's JavaScript heap. When 40% of it is in use, the node raises the cluster's memory alarm, and
+   * publishes are rejected with `DiskFull`. With 0 the node only warns. It is also the limit of an embedded node's heap,
+   * at least 128 MiB, unless the process has `--max-old-space-size`. With `thread: false` the service's objects count
+   * too. Default: 0 MiB with `thread: false`, and otherwise the whole heap.
    */
   readonly heapBudgetBytes?: number | undefined
 }
@@ -301,11 +302,6 @@ const accessKeySecret = z.string().trim().min(32, 'must have at least 32 charact
 const hourMs = 3_600_000
 
 const LISTEN_FORM = "must be host:port, an IPv6 host in brackets, such as '127.0.0.1:7101' or '[::1]:7101'"
-
-const isLogger = (value: unknown): value is Logger =>
-  typeof value === 'object' &&
-  value !== null &&
-  logLevels.every((level) => typeof (value as Record<string, unknown>)[level] === 'function')
 
 const hostPort = z.string({ error: LISTEN_FORM }).transform((text, context) => {
   const address = parseHostPort(text)

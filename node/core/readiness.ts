@@ -75,7 +75,7 @@ export class Readiness implements ReplicaObserver {
   #armLeaderless(): () => void {
     const { clock, config, gateway } = this.#options
     if (this.#stopReason === undefined) {
-      return clock.setTimer(config.leaderlessCloseMs, () => gateway.shut('NoQuorum', 'this node has no leader'))
+      return clock.setTimer(config.leaderlessCloseMs, () => gateway.shutUntilLeader())
     }
     // The node is shutting down, and waits for its clients to move to other nodes. They cannot move without a leader,
     // for example when the whole cluster stops. So end the wait after two election timeouts.

@@ -87,6 +87,8 @@ export interface StatusReporterOptions {
 }
 
 export class StatusReporter implements AdminSource, StatusReport {
+  /** Why the service that embeds the node is unhealthy. The node still serves its other clients, so it stays ready. */
+  hostProblem: string | undefined
   readonly #options: StatusReporterOptions
   readonly #version = packageVersion()
   #problems: { readonly atMs: number; readonly all: ScheduleProblem[] } = { atMs: 0, all: [] }
@@ -96,8 +98,8 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   healthy(): ProbeResult {
-    const failure = this.#options.failure()
-    return failure === undefined ? { ok: true } : { ok: false, reason: failure.message }
+    const reason = this.#options.failure()?.message ?? this.hostProblem
+    return reason === undefined ? { ok: true } : { ok: false, reason }
   }
 
   knowsUsers(): ProbeResult {
@@ -105,8 +107,7 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   ready(): ProbeResult {
-    const health = this.healthy()
-    const reason = health.ok ? this.#whyNotReady() : health.reason
+    const reason = this.#options.failure()?.message ?? this.#whyNotReady()
     const warnings = this.#warnings()
     return {
       ok: reason === undefined,
@@ -141,6 +142,7 @@ export class StatusReporter implements AdminSource, StatusReport {
   #warnings(): string[] {
     const { checkpointing, config, replica, space } = this.#options
     const warnings = [...(this.#options.certificate?.warnings() ?? []), ...this.#options.issuers.warnings()]
+    if (this.hostProblem !== undefined) warnings.push(this.hostProblem)
     const known = issuersOf(config)
     const unknown = replica.machine.users.trustedIssuers().find((issuer) => !known.includes(issuer))
     if (unknown !== undefined) {

@@ -1,7 +1,7 @@
 /**
  * Detects a stalled log write. Such a write returns no error, so nothing else would report it. Either the disk hangs,
- * or other work, for example of a service that embeds the node, occupies all threads of Node's pool, which every write
- * needs.
+ * or other work, for example of a service that embeds the node, occupies all threads of Node's pool, which a write
+ * needs unless the node has a thread of its own.
  *
  * The detector counts polls, not time. After a pause of the whole process only one poll is due, and writes that
  * finished meanwhile complete before the next one.

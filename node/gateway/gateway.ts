@@ -71,6 +71,8 @@ export class Gateway implements ClientEffects {
   readonly #listings: Listings
   readonly #queries: Queries
   readonly #sockets = new Set<FrameSocket>()
+  /** The sockets of the service that embeds this node. */
+  readonly #hostSockets = new WeakSet<FrameSocket>()
   readonly #sessions = new Map<number, ClientSession>()
   readonly #handshakes = new Map<number, Handshake>()
   #helloBytes = 0
@@ -194,6 +196,12 @@ export class Gateway implements ClientEffects {
     if (this.#closed !== undefined) fault(socket, this.#closed.code, this.#closed.message)
   }
 
+  /** Adopts the socket of a client of the service that embeds this node. */
+  adoptHost(socket: FrameSocket): void {
+    this.#hostSockets.add(socket)
+    this.adopt(socket)
+  }
+
   #admit(handshake: Handshake): void {
     const { socket, bytes } = handshake
     // Check again that the gateway accepts clients, since the node may have begun to drain after the socket opened.
@@ -212,6 +220,20 @@ export class Gateway implements ClientEffects {
   shut(code: ErrorCode, message: string): void {
     this.#closed = { code, message }
     for (const socket of this.#sockets) fault(socket, code, message)
+  }
+
+  /**
+   * Like `shut`, for a node without a leader. The attached clients of its host stay, since they have no other node to go
+   * to, and their requests and broadcasts need no leader. The clients that serve adapters and HTTP are in this process
+   * too, but must go: they would miss the revocation of their users.
+   */
+  shutUntilLeader(): void {
+    this.#closed = { code: 'NoQuorum', message: 'this node has no leader' }
+    const attached = new Set([...this.#sessions.values()].map(({ socket }) => socket))
+    for (const socket of this.#sockets) {
+      if (!this.#hostSockets.has(socket) || !attached.has(socket))
+        fault(socket, this.#closed.code, this.#closed.message)
+    }
   }
 
   /**

@@ -49,6 +49,7 @@ export function inProcessSockets(
       gateway.adopt(nodes)
     })
     return {
+      isInProcess: true,
       send: (frame) => own.send(frame),
       close: () => own.close(),
       terminate: () => own.terminate(),

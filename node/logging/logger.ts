@@ -26,6 +26,12 @@ export const logLevels = ['debug', 'info', 'warn', 'error'] as const
 /** The severity of a log line. */
 export type LogLevel = (typeof logLevels)[number]
 
+export function isLogger(value: unknown): value is Logger {
+  return (
+    typeof value === 'object' && logLevels.every((level) => typeof (value as Logger | null)?.[level] === 'function')
+  )
+}
+
 export const silentLogger: Logger = {
   debug() {},
   info() {},

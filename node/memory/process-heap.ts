@@ -1,16 +1,18 @@
 /**
- * The JavaScript heap of this process, as V8 reports and collects it. Bun and Deno imitate only some of Node's functions
+ * The JavaScript heap of this thread, as V8 reports and collects it. Bun and Deno imitate only some of Node's functions
  * for that, and the others throw.
  */
 import { totalmem } from 'node:os'
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { measureMemory, runInNewContext } from 'node:vm'
+import { resourceLimits } from 'node:worker_threads'
 import type { Heap } from './heap-watch.ts'
 
 const MIB = 1024 * 1024
-/** The part of V8's `heap_size_limit` that belongs to the young generation, by default. */
-const YOUNG_BYTES = (Number.parseInt(process.versions.node, 10) < 24 ? 48 : 192) * MIB
+/** The part of V8's `heap_size_limit` that belongs to the young generation, by default or on this worker thread. */
+const YOUNG_BYTES =
+  (resourceLimits?.maxYoungGenerationSizeMb ?? (Number.parseInt(process.versions.node, 10) < 24 ? 48 : 192)) * MIB
 
 /** Returns V8's function for a full collection, without making it a global of the program. */
 export function loadCollector(): () => void {
@@ -28,7 +30,7 @@ export function heapLimitBytes(): number {
   const { heap_size_limit: totalBytes } = getHeapStatistics()
   // On a host with little memory, V8's young generation is smaller than `YOUNG_BYTES`. So subtract at most a quarter.
   const estimate = Math.max(totalBytes - YOUNG_BYTES, 0.75 * totalBytes)
-  // A worker thread has a limit of its own, whatever the flags say.
+  // The flag also overrides the `resourceLimits` of a worker thread, but only if the process was started with it.
   return chosenMib > 0 && chosenMib * MIB < totalBytes ? chosenMib * MIB : estimate
 }
 

@@ -43,10 +43,7 @@ export interface BackupVerification {
   readonly refersTo?: BucketReference
 }
 
-/**
- * Reads a backup as a restore would, and writes nothing. Rejects if a restore would reject it. `name` is used in error
- * messages.
- */
+/** node/offline/on-demand.ts describes this function for users. */
 export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
   const { info, state } = await readContents({ name, parts }, GROUP.id, new ProcessHeap())
   return {
@@ -61,12 +58,7 @@ export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the
   }
 }
 
-/**
- * Yields the bytes of a backup of all data of a stopped node. The other nodes may have confirmed newer messages. The
- * directory is not changed. A directory with a damaged log is rejected, unless `acceptLoss` is set. With `refer`,
- * the backup refers to the bucket for offloaded segments, without a check of their objects. A node that has evicted some
- * needs that. With `acceptLoss` alone, the backup refers only to the segments that the directory lacks.
- */
+/** node/offline/on-demand.ts describes this function for users. */
 export async function* backupNode(
   dataDir: string,
   { acceptLoss = false, refer = false } = {},

@@ -8,10 +8,7 @@ import { nodeFiles } from '../storage/files/node-files.ts'
 import { type RepairReport, repair } from '../storage/repair.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
 
-/**
- * Inspects the data directory of a stopped node, and with `acceptLoss` also repairs it. Throws the storage's errors,
- * such as `DirectoryInUse` while a node runs on the directory.
- */
+/** node/offline/on-demand.ts describes this function for users. */
 export function repairNode(dataDir: string, { acceptLoss = false } = {}): Promise<RepairReport> {
   return repair({
     files: nodeFiles,

@@ -6,11 +6,7 @@ import { ProcessHeap } from '../memory/process-heap.ts'
 import { nodeFiles } from '../storage/files/node-files.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
 
-/**
- * Creates the data directory of one member of a new cluster from a backup. Call it once for each member, on that
- * member's machine. The nodes then start from their directories as usual. Rejects if the file is damaged, and then
- * leaves the directory unchanged.
- */
+/** node/offline/on-demand.ts describes this function for users. */
 export function restoreNode({ file, id, cluster, dataDir }: RestoreNodeOptions): Promise<RestoreReport> {
   return restore({
     file,

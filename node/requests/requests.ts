@@ -341,6 +341,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   #pickAfterBarrier(requester: number, request: number, waiting: Waiting): void {
+    // Without a majority no barrier passes. The requests of an embedding service then go to the responders known here.
+    if (!this.#options.replica.ready && this.#tryResponder(requester, request, waiting)) return
     this.#options.replica.barrier().then(
       () => {
         if (this.#waiting.get(requester, request) !== waiting || this.#tryResponder(requester, request, waiting)) return
@@ -348,9 +350,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         const error = `nobody responds to '${waiting.topic}'`
         this.#finish({ requester, request, nonce: 0, message: null, code: 'NoResponders', error })
       },
-      // Ignore a failed ReadIndex: without a quorum it is unknown whether a responder exists. The request then times
-      // out at the requester.
-      () => {},
+      // Without a quorum it is unknown whether another responder exists. If none is known, the request times out.
+      () => this.#waiting.get(requester, request) === waiting && this.#tryResponder(requester, request, waiting),
     )
   }
 

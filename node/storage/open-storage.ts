@@ -35,6 +35,8 @@ import { Wal, type WalOptions } from './wal.ts'
 
 export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'generateIncarnation' | 'wallNow'> {
   readonly files: Files
+  /** The same file system, for the log. Default: `files`. */
+  readonly logFiles?: Files
   /** The node's data directory; created if it is missing. */
   readonly dataDir: string
   /** Opens the key-value store in `directory`. Throws IdentityError or StorageFailedError. */
@@ -180,7 +182,10 @@ export async function openStore(options: Pick<StorageOptions, 'openStore' | 'dat
  * `onDoubt` before it changes anything; if that throws, nothing is changed.
  */
 export async function openLog(
-  options: Pick<StorageOptions, 'files' | 'dataDir' | 'group' | 'clock' | 'segmentBytes' | 'onSync' | 'onFailure'>,
+  options: Pick<
+    StorageOptions,
+    'files' | 'logFiles' | 'dataDir' | 'group' | 'clock' | 'segmentBytes' | 'onSync' | 'onFailure'
+  >,
   store: Store,
   { nodeId, incarnation, logBegun }: Identity,
   { current }: Checkpoints,
@@ -188,7 +193,7 @@ export async function openLog(
 ): Promise<Wal> {
   const { files, dataDir, group, clock, segmentBytes, onSync, onFailure } = options
   return Wal.open({
-    files,
+    files: options.logFiles ?? files,
     clock,
     directory: storagePlaces(dataDir).log,
     identity: { nodeId, incarnation },

@@ -35,7 +35,7 @@ async function prepare(ids: readonly string[]): Promise<Setup> {
 /** Starts a node. Returns a function that stops it. */
 async function start({ urls, directory }: Setup, id: string, options: Partial<NodeOptions> = {}) {
   const place = { id, listen: new URL(urls[id]!).host, dataDir: path.join(directory, id), cluster: urls }
-  const node = await startNode({ ...quick, segmentBytes: SMALL_SEGMENT_BYTES, ...place, ...options })
+  const node = await startNode({ ...quick, thread: false, segmentBytes: SMALL_SEGMENT_BYTES, ...place, ...options })
   node.failed.catch(() => {})
   let stopped: Promise<void> | undefined
   const stop = () => {

@@ -17,7 +17,15 @@ function folder(): string {
 async function run(dataDir: string, from = 0, to = 0, beforeStop = () => {}) {
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
   const cluster = { n1: `ws://${listen}` }
-  const node = await startNode({ id: 'n1', listen, dataDir, cluster, segmentBytes: 2 * 1024 * 1024, logger: false })
+  const node = await startNode({
+    id: 'n1',
+    listen,
+    dataDir,
+    cluster,
+    segmentBytes: 2 * 1024 * 1024,
+    thread: false,
+    logger: false,
+  })
   try {
     await node.ready()
     const client = await node.connect()

@@ -26,7 +26,7 @@ afterEach(async () => {
 
 async function start(): Promise<MeshNode> {
   const listen = `127.0.0.1:${port}`
-  node = await startNode({ id: 'n1', listen, dataDir, cluster: { n1: `ws://${listen}` }, logger: false })
+  node = await startNode({ id: 'n1', listen, dataDir, cluster: { n1: `ws://${listen}` }, thread: false, logger: false })
   node.failed.catch(() => {})
   await node.ready()
   return node

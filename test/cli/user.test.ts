@@ -28,7 +28,7 @@ beforeAll(async () => {
   environment = { MESHMQ_SERVERS: url, MESHMQ_TOKEN: 'master' }
   const logger = { debug() {}, info() {}, warn: log, error: log }
   const place = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: path.join(folder, 'n1'), cluster: { n1: url } }
-  node = await startNode({ ...place, tokens: ['master'], accessKeySecret: 'x'.repeat(32), logger })
+  node = await startNode({ ...place, thread: false, tokens: ['master'], accessKeySecret: 'x'.repeat(32), logger })
   await node.ready()
 })
 

@@ -29,7 +29,7 @@ beforeAll(async () => {
   const [port] = await freePorts(1)
   server = `ws://127.0.0.1:${port}`
   const place = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: data, cluster: { n1: server } }
-  node = await startNode({ ...place, tokens: [TOKEN], logger: false })
+  node = await startNode({ ...place, thread: false, tokens: [TOKEN], logger: false })
   await node.ready()
   client = await connect(server, { token: TOKEN })
   for (const queue of ['mails', 'jobs']) await client.queue(queue).declare()

@@ -89,7 +89,7 @@ describe('the compiler', () => {
   })
 
   it("knows each field of the cluster's status, with the type that the node gives it", () => {
-    expectTypeOf<Exclude<keyof NodeStatus, Fields<ClusterStatus>>>().toEqualTypeOf<'stateHash'>()
+    expectTypeOf<Exclude<keyof NodeStatus, Fields<ClusterStatus>>>().toEqualTypeOf<'stateHash' | 'stale'>()
     expectTypeOf<Mutable<NodeStatus>>().toExtend<ClusterStatus>()
     expectTypeOf<Client['admin']['cluster']>().returns.resolves.toEqualTypeOf<ClusterStatus>()
   })

@@ -30,7 +30,7 @@ export class LoopbackMesh {
   static async prepare(options: MeshNodeOptions = {}, count = 3): Promise<LoopbackMesh> {
     const ports = await freePorts(count)
     const members = Object.fromEntries(ports.map((port, i) => [`n${i + 1}`, `ws://127.0.0.1:${port}`]))
-    return new LoopbackMesh(members, { logger: false, segmentBytes: SMALL_SEGMENT_BYTES, ...options })
+    return new LoopbackMesh(members, { thread: false, logger: false, segmentBytes: SMALL_SEGMENT_BYTES, ...options })
   }
 
   /** Starts a mesh. Resolves when all its nodes are ready. */

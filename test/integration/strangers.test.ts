@@ -59,6 +59,7 @@ describe('an unauthenticated caller', () => {
 describe('a node that stops', () => {
   it('does not wait for a refused upgrade whose other end stays open', async () => {
     const node = await startNode({
+      thread: false,
       id: 'n1',
       listen: '127.0.0.1:0',
       dataDir: mesh.dataDir('stopping'),
@@ -76,6 +77,7 @@ describe('a node that stops', () => {
 
   it('accepts no new clients while the others leave', async () => {
     const node = await startNode({
+      thread: false,
       id: 'n1',
       listen: '127.0.0.1:0',
       dataDir: mesh.dataDir('leaving'),

@@ -218,7 +218,7 @@ export const areas: readonly Area[] = [
   }),
   nodeArea(
     'server',
-    'client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
+    'ws client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
       'bucket redis-keyspace adapter-shared adapter-list',
     {
       folder: 'node',

@@ -6,10 +6,10 @@
  * (docs/internals/adr/0001 has the measurements). Windows has no O_DSYNC, so there a sync follows each write.
  */
 import { close, constants, fdatasync, fstat, fsync, open, read, writev } from 'node:fs'
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { mkdir, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import type { File, Files } from './files.ts'
-import { freeBytes } from './volume-space.ts'
+import { freeBytes, type StatFileSystem } from './volume-space.ts'
 import { windowsFiles } from './windows-files.ts'
 
 const { O_RDWR, O_DSYNC, O_CREAT, O_EXCL } = constants
@@ -18,19 +18,35 @@ function openFlags(create: boolean): number {
   return O_RDWR | (O_DSYNC ?? 0) | (create ? O_CREAT | O_EXCL : 0)
 }
 
-const openDescriptor = promisify(open)
-const closeDescriptor = promisify(close)
-const syncDescriptor = promisify(fsync)
-const syncData = promisify(fdatasync)
+/** The system calls that an append to the log can wait for. An embedded node makes them outside libuv's pool. */
+export interface SystemCalls {
+  open(path: string, flags: number, mode?: number): Promise<number>
+  close(descriptor: number): Promise<void>
+  fsync(descriptor: number): Promise<void>
+  fdatasync(descriptor: number): Promise<void>
+  size(descriptor: number): Promise<number>
+  /** Resolves with the bytes written. These may be fewer than given, as when the disk is full or a signal came. */
+  writev(descriptor: number, buffers: readonly Uint8Array[], position: number): Promise<number>
+  rename(from: string, to: string): Promise<void>
+  readonly statfs: StatFileSystem
+}
+
 const statDescriptor = promisify(fstat)
 
-/** Resolves with the bytes written. These are fewer than given when the disk is full or a signal came. */
-function writeVector(descriptor: number, buffers: readonly Uint8Array[], position: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    writev(descriptor, buffers as Uint8Array[], position, (error, written) =>
-      error ? reject(error) : resolve(written),
-    )
-  })
+const pooledCalls: SystemCalls = {
+  open: promisify(open),
+  close: promisify(close),
+  fsync: promisify(fsync),
+  fdatasync: promisify(fdatasync),
+  size: async (descriptor) => (await statDescriptor(descriptor)).size,
+  writev: (descriptor, buffers, position) =>
+    new Promise((resolve, reject) => {
+      writev(descriptor, buffers as Uint8Array[], position, (error, written) =>
+        error ? reject(error) : resolve(written),
+      )
+    }),
+  rename,
+  statfs,
 }
 
 function readInto(descriptor: number, buffer: Uint8Array, position: number): Promise<number> {
@@ -50,9 +66,11 @@ function remainder(buffers: readonly Uint8Array[], written: number): Uint8Array[
 }
 
 class NodeFile implements File {
+  readonly #calls: SystemCalls
   readonly #descriptor: number
 
-  constructor(descriptor: number) {
+  constructor(calls: SystemCalls, descriptor: number) {
+    this.#calls = calls
     this.#descriptor = descriptor
   }
 
@@ -60,12 +78,12 @@ class NodeFile implements File {
     let rest = remainder(buffers, 0)
     let at = position
     while (rest.length > 0) {
-      const written = await writeVector(this.#descriptor, rest, at)
+      const written = await this.#calls.writev(this.#descriptor, rest, at)
       if (written === 0) throw new Error(`wrote nothing at offset ${at}`)
       at += written
       rest = remainder(rest, written)
     }
-    if (O_DSYNC === undefined) await syncData(this.#descriptor)
+    if (O_DSYNC === undefined) await this.#calls.fdatasync(this.#descriptor)
   }
 
   async read(buffer: Uint8Array, position: number): Promise<number> {
@@ -78,18 +96,18 @@ class NodeFile implements File {
     return filled
   }
 
-  async size(): Promise<number> {
-    return (await statDescriptor(this.#descriptor)).size
+  size(): Promise<number> {
+    return this.#calls.size(this.#descriptor)
   }
 
   close(): Promise<void> {
-    return closeDescriptor(this.#descriptor)
+    return this.#calls.close(this.#descriptor)
   }
 }
 
-const posixFiles: Files = {
+const posixFilesOn = (calls: SystemCalls): Files => ({
   async open(path, options) {
-    return new NodeFile(await openDescriptor(path, openFlags(options?.create === true), 0o640))
+    return new NodeFile(calls, await calls.open(path, openFlags(options?.create === true), 0o640))
   },
 
   async list(directory) {
@@ -104,22 +122,26 @@ const posixFiles: Files = {
     })
   },
 
-  rename,
+  rename: calls.rename,
 
   async remove(path) {
     await rm(path)
   },
 
   async syncDirectory(path) {
-    const descriptor = await openDescriptor(path, constants.O_RDONLY)
+    const descriptor = await calls.open(path, constants.O_RDONLY)
     try {
-      await syncDescriptor(descriptor)
+      await calls.fsync(descriptor)
     } finally {
-      await closeDescriptor(descriptor)
+      await calls.close(descriptor)
     }
   },
 
-  freeBytes,
+  freeBytes: (path) => freeBytes(path, calls.statfs),
+})
+
+export function filesOn(calls: SystemCalls): Files {
+  return process.platform === 'win32' ? windowsFiles(posixFilesOn(calls)) : posixFilesOn(calls)
 }
 
-export const nodeFiles: Files = process.platform === 'win32' ? windowsFiles(posixFiles) : posixFiles
+export const nodeFiles: Files = filesOn(pooledCalls)

@@ -21,10 +21,12 @@ export interface FileSystemStats {
   readonly frsize?: number
 }
 
+export type StatFileSystem = (path: string) => Promise<FileSystemStats & { readonly bavail: number }>
+
 const units = new Map<string, Promise<number>>()
 
-export async function freeBytes(path: string): Promise<number> {
-  const stats = await statfs(path)
+export async function freeBytes(path: string, stat: StatFileSystem = statfs): Promise<number> {
+  const stats = await stat(path)
   let unit = units.get(path)
   if (unit === undefined) {
     unit = blockBytes(stats, () => runStat(path))

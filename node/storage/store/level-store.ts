@@ -51,6 +51,8 @@ export interface LevelStoreOptions {
    * Retries operations while file descriptors or memory have run out. Without it, such a shortage is a fatal failure.
    */
   readonly shortageRetry?: ShortageRetry
+  /** Replaces the function of process-lock.ts on a thread, whose host keeps the claims. */
+  readonly claimLockFile?: typeof claimLockFile | undefined
 }
 
 export class LevelStore implements Store {
@@ -78,7 +80,7 @@ export class LevelStore implements Store {
   static async open(options: LevelStoreOptions): Promise<LevelStore> {
     const { files, directory, shortageRetry } = options
     await ensureDirectory(files, directory)
-    const endClaim = await claimLockFile(directory)
+    const endClaim = await (options.claimLockFile ?? claimLockFile)(directory)
     const opening = shortageRetry === undefined ? openLevel(directory) : shortageRetry.run(() => openLevel(directory))
     opening.catch(endClaim)
     const store = new LevelStore(options, await opening, endClaim)

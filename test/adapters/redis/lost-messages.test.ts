@@ -11,7 +11,7 @@ import { errorOf, REDIS_PORT } from './cluster.ts'
 async function start(dataDir: string) {
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
   const options = { id: 'n1', listen, dataDir, cluster: { n1: `ws://${listen}` }, segmentBytes: 2 * 1024 * 1024 }
-  const node = await startNode({ ...options, ...REDIS_PORT, logger: false })
+  const node = await startNode({ ...options, ...REDIS_PORT, thread: false, logger: false })
   closeAfterTest({ close: () => node.stop() })
   await node.ready()
   return { node, redis: clientAt(node.adapterPorts.redis!, { retryStrategy: () => null }) }
