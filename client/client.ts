@@ -1,6 +1,7 @@
 /** The public `Client` class. */
 
 import { MeshError } from '../wire/errors.ts'
+import type { ResponderInfo } from '../wire/model/management/services.ts'
 import { checkText } from '../wire/model/name-checks.ts'
 import type { UserUsage } from '../wire/model/quotas.ts'
 import { Admin } from './admin/admin.ts'
@@ -29,7 +30,9 @@ import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
 import type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 import type { RequestHandler } from './request/reply.ts'
+import type { ResponderResult } from './request/request-calls.ts'
 import type { RequestOptions } from './request/requester.ts'
+import type { RespondOptions } from './request/responders.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 import { Schedules } from './schedule/schedules.ts'
 import { closedError, Session } from './session.ts'
@@ -108,9 +111,13 @@ export class Client implements AsyncDisposable {
    * @internal
    */
   static workOf(client: Client): readonly { readonly title: string; readonly tasks: Tasks }[] {
-    const { responders, subscriptions } = client.#session
+    const { broadcaster, responders, subscriptions } = client.#session
     const handled = [...subscriptions].filter((each) => !(each instanceof IterableSubscription) || each.isLooped)
-    return [{ title: 'the responders', tasks: responders.tasks }, ...handled]
+    return [
+      { title: 'the responders', tasks: responders.tasks },
+      { title: 'the listeners', tasks: broadcaster.tasks },
+      ...handled,
+    ]
   }
 
   /**
@@ -382,10 +389,11 @@ export class Client implements AsyncDisposable {
    * Sends a request to one responder of the topic, and resolves with its reply. Requests are not stored, and the client
    * does not retry them. It rejects with:
    * - `NoResponders`, at once, if the topic has no responder.
-   * - `Remote` if the responder's handler threw. That error is the `cause`.
+   * - `Remote` if the responder's handler threw. That error is the `cause`, with its `name`, `code` and `data`.
    * - `Validation` if the request or the reply does not match its schema. For a reply the `outcome` is `applied`.
-   * - `Timeout` after `timeoutMs`. The responder may still handle the request.
-   * - `PayloadTooLarge` above 1 MiB, and `Overloaded` beyond 65,536 pending requests.
+   * - `Timeout` after `timeoutMs`. The responder's `signal` then aborts, but its handler may have run.
+   * - `Overloaded` if the responders could not answer in time, and beyond 65,536 pending requests. No handler has run.
+   * - `PayloadTooLarge` above 1 MiB.
    */
   request<Answer = Body, Given = unknown>(
     topic: string | Topic<Body, Given, Answer, Body>,
@@ -401,18 +409,61 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Replies to requests with the return value of the handler, up to 1 MiB; use `reply` to add headers. All responders
-   * of a topic share its requests. Resolves when the responder is registered.
+   * Sends a request to one responder, and yields what its handler yields, in order and each chunk once. The request is
+   * sent when the loop begins. The handler is at most 1,024 chunks or 1 MiB ahead of the loop, and leaving the loop
+   * ends it. `timeoutMs` limits the wait for each chunk.
    *
-   * If the handler throws, or the request or the reply does not match its schema, the requester gets `Remote`. The
-   * `signal` aborts the call, and closes the responder when it is aborted later.
+   * The loop ends only when the stream is complete. Otherwise it throws like `request`, after the chunks that came
+   * before the error: `Connection` if the responder or a node between was lost.
+   */
+  requestStream<Answer = Body, Given = unknown>(
+    topic: string | Topic<Body, Given, Answer, Body>,
+    body: Exactly<Given>,
+    options?: RequestOptions,
+  ): AsyncIterableIterator<Message<Answer>> {
+    if (this.#session.phase === 'closing') throw closedError()
+    return this.#session.requestCalls.stream(partsOf(topic), body, options) as AsyncIterableIterator<Message<Answer>>
+  }
+
+  /**
+   * Sends a request to every responder of the topic. Resolves when each has answered or failed, at the latest after
+   * `timeoutMs`, with one result for each. Without responders the list is empty.
+   */
+  async requestAll<Answer = Body, Given = unknown>(
+    topic: string | Topic<Body, Given, Answer, Body>,
+    body: Exactly<Given>,
+    options?: RequestOptions,
+  ): Promise<ResponderResult<Answer>[]> {
+    if (this.#session.phase === 'closing') throw closedError()
+    return (await this.#session.requestCalls.all(partsOf(topic), body, options)) as ResponderResult<Answer>[]
+  }
+
+  /**
+   * Lists the connected clients that respond to any topic of the pattern, by default to any at all. Needs the permission
+   * `observe`, or `publish` for the whole pattern.
+   */
+  async responders(
+    pattern: string | Topic<Body, Body, Body, Body> = '#',
+    options?: CallOptions,
+  ): Promise<ResponderInfo[]> {
+    return await this.#session.requestCalls.responders(partsOf(pattern).name, rejectUnknown('responders', options))
+  }
+
+  /**
+   * Replies to requests with the return value of the handler, up to 1 MiB; use `reply` to add headers. A handler that
+   * is an async generator streams its reply to `requestStream`. The responders of a topic share its requests by their
+   * load and health. Resolves when the responder is registered.
+   *
+   * If the handler throws, or the request or the reply does not match its schema, the requester gets `Remote`. An error
+   * with a `code` and `data` counts as an answer, and is not logged. The `signal` aborts the call, and closes the
+   * responder when it is aborted later.
    */
   respond<Ask = Body, Answer = unknown>(
     pattern: string | Topic<Ask, Body, Body, Answer>,
     handler: RequestHandler<Ask, Exactly<Answer>>,
-    options?: CallOptions,
+    options?: RespondOptions,
   ): Promise<Subscription> {
-    const responding = this.#respond(pattern, handler as Handler, options)
+    const responding = this.#respond(pattern, handler as RequestHandler, options)
     return this.#session.allowUnawaited('respond', responding, true)
   }
 
@@ -420,22 +471,27 @@ export class Client implements AsyncDisposable {
    * Sends a message of up to 1 MiB to the listeners that exist now, and resolves with their number. It is never stored,
    * and never sent again. The broadcasts of one client arrive in their order, unless it changes its node meanwhile.
    */
-  broadcast(topic: string, body: unknown, options?: BroadcastOptions): Promise<number> {
+  broadcast<Given = unknown>(
+    topic: string | Topic<Body, Given>,
+    body: Exactly<Given>,
+    options?: BroadcastOptions,
+  ): Promise<number> {
     return this.#session.allowUnawaited('broadcast', this.#broadcast(topic, body, options))
   }
 
-  async #broadcast(topic: string, body: unknown, options: BroadcastOptions = {}): Promise<number> {
+  async #broadcast(topic: string | Topic, body: unknown, options: BroadcastOptions = {}): Promise<number> {
     if (this.#session.phase === 'closing') throw closedError()
     rejectUnknown('broadcast', options, ['headers'])
-    return await this.#session.broadcaster.send(topic, body, options)
+    return await this.#session.broadcaster.send(partsOf(topic), body, options)
   }
 
   /**
    * Calls the handler with each broadcast on a matching topic, one at a time. Resolves when later broadcasts reach it.
-   * A listener that is too slow holds nobody up: it misses messages, and `onMissed` says so.
+   * A listener that is too slow holds nobody up: it misses messages, and `onMissed` says so. A message that does not
+   * match the topic's schema is skipped, and logged.
    */
   listen<T = Body>(
-    pattern: string,
+    pattern: string | Topic<T, Body>,
     handler: (message: Message<T>) => unknown,
     options?: ListenOptions,
   ): Promise<Listener> {
@@ -447,13 +503,13 @@ export class Client implements AsyncDisposable {
   }
 
   async #listen(
-    pattern: string,
+    pattern: string | Topic,
     handler: (message: Message) => unknown,
     options: ListenOptions = {},
   ): Promise<Listener> {
     this.#session.checkOpen()
     rejectUnknown('listen', options, ['onMissed', 'signal'])
-    return await this.#session.broadcaster.listen(pattern, handler, options)
+    return await this.#session.broadcaster.listen(partsOf(pattern), handler, options)
   }
 
   /**
@@ -537,10 +593,9 @@ export class Client implements AsyncDisposable {
     return this.close()
   }
 
-  async #respond(pattern: string | Topic, handler: Handler, options: CallOptions | undefined): Promise<Subscription> {
-    const signal = rejectUnknown('respond', options)
+  async #respond(pattern: string | Topic, handler: RequestHandler, options?: RespondOptions): Promise<Subscription> {
     this.#session.checkOpen()
-    return this.#session.responders.respond(partsOf(pattern), handler, signal)
+    return this.#session.responders.respond(partsOf(pattern), handler, options)
   }
 
   async #subscribeHandler(
@@ -559,7 +614,7 @@ export class Client implements AsyncDisposable {
     const counts = await Promise.all([
       ...[...subscriptions].map((subscription) => subscription.finish(timeoutMs)),
       receives.finish(timeoutMs),
-      responders.drain(timeoutMs).then(() => responders.running),
+      responders.drain(timeoutMs),
     ])
     await within(this.#clock, timeoutMs, this.#outcomes())
     return { unfinished: counts.reduce((sum, count) => sum + count, 0) }

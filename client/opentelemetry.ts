@@ -47,8 +47,9 @@ export interface OpenTelemetryOptions {
 /**
  * Returns the value for the option `telemetry` of `connect`. Without a registered OpenTelemetry SDK it does nothing.
  * With one, the client records these spans:
- * - `publish TOPIC`, `send QUEUE` and `request TOPIC` last as long as the call, and are children of the active span.
- * - `process TOPIC` lasts as long as the handler. It is a child of the publish or request, and also links to it.
+ * - `publish TOPIC`, `send QUEUE`, `request TOPIC` and `broadcast TOPIC` last as long as the call or its stream, and
+ *   are children of the active span.
+ * - `process TOPIC` lasts as long as the handler or its generator. It is a child of the sender's span, and links to it.
  * - `ack TOPIC`, `nack TOPIC` and `reject TOPIC` last as long as the call, or no time if the client settles after a
  *   handler. They are children of the handler's span, or else of the publish.
  */

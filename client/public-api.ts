@@ -20,6 +20,7 @@ export type {
   TopicRoute,
   UserInfo,
 } from '../wire/frames/queries.ts'
+export type { Caller } from '../wire/frames/requests.ts'
 export type { Headers } from '../wire/message/message.ts'
 export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
 export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'
@@ -59,6 +60,13 @@ export type {
   StalledQueue,
 } from '../wire/model/management/problems.ts'
 export type { RedisElement, RedisKey, RedisKeyContent, RedisKeyPage } from '../wire/model/management/redis-keys.ts'
+export type {
+  RequestFigures,
+  ResponderInfo,
+  Service,
+  ServiceInstance,
+  ServicePage,
+} from '../wire/model/management/services.ts'
 export type { AccessKey } from '../wire/model/permissions/credentials.ts'
 export type {
   DeniedPatterns,
@@ -116,6 +124,8 @@ export type {
   HistoryPoint,
   QueueOrder,
   QueuePageOptions,
+  ServiceOrder,
+  ServicePageOptions,
 } from './admin/listings.ts'
 export type { ProblemsOptions } from './admin/problems.ts'
 export type { BullmqQueuesOptions, RedisKeyOptions, RedisKeysOptions } from './admin/redis.ts'
@@ -132,7 +142,7 @@ export type { ReceiveOptions } from './consume/receive.ts'
 export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
 export type { DeadLetter } from './message/dead-letter.ts'
 export type { ChildOutcome, FlowStatus } from './message/flow-reads.ts'
-export type { Body, FlowMessage, JobMessage, Message } from './message/message.ts'
+export type { Body, FlowMessage, JobMessage, Message, RequestMessage } from './message/message.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './message/schema.ts'
 export {
   type AckOptions,
@@ -168,8 +178,10 @@ export type { MessageSelector, RemoveOptions, SingleMessageOptions } from './que
 export type { JobStatus } from './queue/status.ts'
 export type { Transaction } from './queue/transaction.ts'
 export type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
-export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
+export { Reply, type ReplyOptions, type RequestAnswer, type RequestHandler, reply } from './request/reply.ts'
+export type { ResponderResult } from './request/request-calls.ts'
 export type { RequestOptions } from './request/requester.ts'
+export type { RespondOptions } from './request/responders.ts'
 export type { CronRule, IntervalRule, Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 export type { StreamOptions } from './stream/declaration.ts'
 export type { Group, GroupLag, GroupOptions, SeekOptions, SeekResult } from './stream/group.ts'

@@ -13,4 +13,6 @@ export const featureVersions = {
   deadLetterStrategies: 10,
   /** The claims `o`, `ou` and `ca` in a trust rule for certificates. */
   authorityClaims: 10,
+  /** Nodes relay a requester's feedback, which streams need, and list the responders. */
+  requestFeedback: 10,
 } as const satisfies Record<string, number>

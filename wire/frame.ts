@@ -55,6 +55,7 @@ export const FrameKind = {
   suspended: 79,
   removed: 80,
   heard: 81,
+  feedback: 82,
   // Both sides send heartbeats, to show that the connection is alive.
   heartbeat: 96,
 } as const

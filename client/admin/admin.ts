@@ -15,6 +15,7 @@ import { type RedisUsage, residentPrefixesProblem } from '../../wire/model/manag
 import type { NodeResources } from '../../wire/model/management/member.ts'
 import type { Problems } from '../../wire/model/management/problems.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../../wire/model/management/redis-keys.ts'
+import type { ServicePage } from '../../wire/model/management/services.ts'
 import { checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
 import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
@@ -54,7 +55,10 @@ import {
   historyPoint,
   type QueuePageOptions,
   readConnectionPageOptions,
+  readPageOptions,
   readQueuePageOptions,
+  type ServicePageOptions,
+  serviceOrders,
 } from './listings.ts'
 import { listPolicies, removePolicy, setPolicy } from './policies.ts'
 import { listProblems, type ProblemsOptions } from './problems.ts'
@@ -119,6 +123,15 @@ export class Admin {
     return await this.#session.requests.query('connections', readConnectionPageOptions(options), {
       signal: options?.signal,
     })
+  }
+
+  /**
+   * Returns one page of the patterns that have responders, with their instances, and with the rates, latencies and errors
+   * of their requests in about the last minute. Requires the permission `observe`.
+   */
+  async services(options: ServicePageOptions = {}): Promise<ServicePage> {
+    const query = readPageOptions('services', options, serviceOrders)
+    return await this.#session.requests.query('services', query, { signal: options.signal })
   }
 
   /**

@@ -70,6 +70,16 @@ export interface ConnectionPageOptions extends PageOptions {
   readonly sort?: ConnectionOrder | undefined
 }
 
+export const serviceOrders = ['name', 'instances', 'rate', 'inFlight', 'errors', 'latency'] as const
+/** The sort keys of `admin.services`. */
+export type ServiceOrder = (typeof serviceOrders)[number]
+
+/** Options of `admin.services`. `search` matches a responder's pattern. */
+export interface ServicePageOptions extends PageOptions {
+  /** The sort key. Default `name`, the pattern. */
+  readonly sort?: ServiceOrder | undefined
+}
+
 /** Options of `admin.history`. */
 export interface HistoryOptions {
   /** Only the history of this queue. Default: that of the whole cluster. */

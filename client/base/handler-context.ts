@@ -7,6 +7,7 @@
  * `await` of a handler or of a loop's body.
  */
 
+import type { MeshError } from '../../wire/errors.ts'
 import type { Trace } from '../tracing/trace-context.ts'
 
 /** The handling of one message by a handler or by the body of a loop. */
@@ -21,6 +22,17 @@ export interface Task {
   isLooped: boolean
   isOver: boolean
   readonly trace: Trace | undefined
+  /** Set if the message is a request. */
+  readonly request: ParentRequest | undefined
+}
+
+/** A request that is being handled. The requests that its handler makes inherit its deadline and its cancellation. */
+export interface ParentRequest {
+  /** On the monotonic clock. Infinity if there is none. */
+  readonly deadlineMs: number
+  readonly cancelledBy: MeshError | undefined
+  /** Calls `callback` if the request is cancelled from now on. The returned function undoes this. */
+  onCancel(callback: () => void): () => void
 }
 
 /**
@@ -28,6 +40,8 @@ export interface Task {
  * and skips the lookup of the async context.
  */
 let traced = 0
+/** The number of requests being handled. While it is 0, a request has no parent, and skips that lookup too. */
+let requests = 0
 
 /** Tracks the running handlers of one subscription, or of all responders, so that a close can wait for them. */
 export class Tasks {
@@ -55,10 +69,11 @@ export class Tasks {
     return this.#open > this.#waiting
   }
 
-  begin(trace: Trace | undefined): Task {
+  begin(trace: Trace | undefined, request?: ParentRequest): Task {
+    if (request !== undefined) requests++
     this.#open++
     if (trace !== undefined) traced++
-    return { tasks: this, waits: 0, isLooped: false, isOver: false, trace }
+    return { tasks: this, waits: 0, isLooped: false, isOver: false, trace, request }
   }
 
   end(task: Task): void {
@@ -66,6 +81,7 @@ export class Tasks {
     task.isOver = true
     this.#open--
     if (task.trace !== undefined) traced--
+    if (task.request !== undefined) requests--
     if (task.waits > 0) this.#waiting--
     this.#changed()
   }
@@ -175,6 +191,14 @@ export function runFor<A, R>(task: Task, handler: (argument: A) => R, argument: 
 }
 
 /**
+ * Like `runFor`, for a handler whose context matters only for traces and parent requests. Tracking a context slows down
+ * every promise of the process, so this begins only when there is one of those to pass on or to keep out.
+ */
+export function runIsolated<A, R>(task: Task, handler: (argument: A) => R, argument: A): R {
+  return traced + requests === 0 ? handler(argument) : runFor(task, handler, argument)
+}
+
+/**
  * Makes Node stop tracking the context across promises until the next handler runs. Tracking slows down every promise
  * of the process, so tests call this when a file has ended and no handler is left.
  */
@@ -220,6 +244,10 @@ export function callers(): Task[] {
     if (current.task !== undefined && !current.task.isOver) tasks.push(current.task)
   }
   return tasks
+}
+
+export function callersRequest(): ParentRequest | undefined {
+  return requests === 0 ? undefined : callers().find(({ request }) => request !== undefined)?.request
 }
 
 export function callersTrace(): Trace | undefined {

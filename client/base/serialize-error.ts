@@ -2,8 +2,11 @@
  * Serializes the error of a handler, for the requester or for the record of a failed message. An application may throw
  * anything, even a value that throws when it is read. The functions here never throw.
  */
+
+import { errorText } from '../../wire/error-text.ts'
 import { ERROR_STACK_CHARS_MAX, type HandlerError } from '../../wire/frames/error-table.ts'
-import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
+import { ERROR_DATA_BYTES_MAX, type ErrorDetails, readErrorDetails } from '../../wire/frames/requests.ts'
+import { decodeBody, decodeMessage, encodeMessage } from '../../wire/message/message.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
 /** The maximum length of an error text, in characters. It leaves room for a prefix below the nodes' limit of 4,096. */
@@ -20,9 +23,14 @@ export function readThrown(thrown: unknown): Thrown {
   const name = attempt(() => property(thrown, 'name'))
   const code = attempt(() => property(thrown, 'code'))
   const isSpecific = name !== 'Error' && name !== ''
-  return {
-    text: truncate(textOf(thrown), TEXT_CHARS_MAX),
-    info: readErrorDetails({ name: isSpecific ? name : undefined, code }),
+  const [text, info] = [textOf(thrown), { name: isSpecific ? name : undefined, code }]
+  const given = attempt(() => property(thrown, 'data'))
+  try {
+    const data = given === undefined ? undefined : encodeMessage(given, undefined, ERROR_DATA_BYTES_MAX)
+    return { text: truncate(text, TEXT_CHARS_MAX), info: readErrorDetails({ ...info, data }) }
+  } catch (error) {
+    const problem = truncate(` (its data cannot be sent: ${errorText(error)})`, TEXT_CHARS_MAX / 10)
+    return { text: truncate(text, TEXT_CHARS_MAX - problem.length) + problem, info: readErrorDetails(info) }
   }
 }
 
@@ -52,11 +60,12 @@ function stackOf(thrown: unknown): string | undefined {
   return typeof stack === 'string' ? stack : undefined
 }
 
-/** Rebuilds a responder's error from its text, name and code, as the `cause` of the requester's error. */
-export function thrownError(text: string, { name, code }: ErrorDetails = {}): Error {
+/** Rebuilds a responder's error from its text and details, as the `cause` of the requester's error. */
+export function thrownError(text: string, { name, code, data }: ErrorDetails = {}): Error {
   const error = new Error(text)
   if (name !== undefined) error.name = name
-  return code === undefined ? error : Object.assign(error, { code })
+  const decoded = data && attempt(() => ({ data: decodeBody(decodeMessage(data).body) }))
+  return Object.assign(error, code !== undefined && { code }, decoded)
 }
 
 export function textOf(thrown: unknown): string {

@@ -81,6 +81,15 @@ export abstract class LazyContent {
     return typeof ms === 'number' ? new Date(ms) : undefined
   }
 
+  /** Whether `headers` and the other properties can be decoded. The body stays encoded. */
+  get areHeadersReadable(): boolean {
+    try {
+      return this.#read() !== undefined
+    } catch {
+      return false
+    }
+  }
+
   /** The decoding or validation error of the message, if any. Reading this decodes the whole message. */
   get problem(): MeshError | undefined {
     try {

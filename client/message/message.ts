@@ -1,5 +1,6 @@
 /** The public types of the `Message` that handlers and iterators get. */
 
+import type { Caller } from '../../wire/frames/requests.ts'
 import type { Headers } from '../../wire/message/message.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { DeadLetter } from './dead-letter.ts'
@@ -110,6 +111,22 @@ export interface Message<T = unknown> {
   childResults?<R = Body>(schema?: StandardSchema<R, Body>): Promise<R[]>
   /** Returns the result or error of each child job (see `FlowMessage`). Like `progress`, this method is optional. */
   childOutcomes?<R = Body>(schema?: StandardSchema<R, Body>): Promise<ChildOutcome<R>[]>
+}
+
+/** A request, as the handler of `respond` gets it. */
+export interface RequestMessage<T = unknown> extends Message<T> {
+  /**
+   * Aborted when nobody waits for the reply any more: the caller has aborted, has timed out or is gone, or this client
+   * is closed. Pass it to slow work, so that the work stops too.
+   */
+  readonly signal: AbortSignal
+  /** When the caller gives up, by this machine's clock. Undefined for a stream, whose timeout applies between chunks. */
+  readonly deadline?: Date | undefined
+  /**
+   * Who has sent the request. The caller's node sets it from the login, and no client can. Undefined unless the caller
+   * has logged in as a user of the cluster.
+   */
+  readonly caller?: Caller | undefined
 }
 
 /** A message as a handler gets it: a `Message` whose method `progress` is always present. */

@@ -1,9 +1,10 @@
 /** The `Message` of a request, a reply or a broadcast. */
 
 import type { MeshError } from '../../wire/errors.ts'
+import type { Caller } from '../../wire/frames/requests.ts'
 import { defaults } from '../../wire/limits.ts'
 import { LazyContent } from './lazy-content.ts'
-import type { FlowMessage } from './message.ts'
+import type { FlowMessage, RequestMessage } from './message.ts'
 
 export interface RequestReplyFields {
   readonly id: string
@@ -58,5 +59,31 @@ export class RequestReplyMessage extends LazyContent implements FlowMessage {
   }
   async childOutcomes(): Promise<never[]> {
     return []
+  }
+}
+
+/** A request, as its responder's handler gets it. */
+export class ReceivedRequest extends RequestReplyMessage implements RequestMessage {
+  readonly #leftMs: number
+  readonly #caller: string
+
+  /** `leftMs` is Infinity if the request has no deadline. `caller` is JSON, or empty. */
+  constructor(fields: RequestReplyFields, leftMs: number, caller: string) {
+    super(fields)
+    this.#leftMs = leftMs
+    this.#caller = caller
+  }
+
+  get deadline(): Date | undefined {
+    return Number.isFinite(this.#leftMs) ? new Date(this.timestamp.getTime() + this.#leftMs) : undefined
+  }
+
+  get caller(): Caller | undefined {
+    return this.#caller === '' ? undefined : JSON.parse(this.#caller)
+  }
+
+  protected override shownFields(): object {
+    const { deadline, caller } = this
+    return { ...(deadline && { deadline }), ...(caller && { caller }) }
   }
 }

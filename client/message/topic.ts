@@ -29,11 +29,12 @@ export type BodyFor<To> = To extends { readonly schema?: StandardSchema<Body, in
 export type Exactly<T> = [T][T extends unknown ? 0 : never]
 
 /**
- * Creates a typed topic, which `publish`, `request`, `subscribe` and `respond` accept in place of a name. With a
- * schema, each body is validated when it is sent and when it arrives. Without one, only TypeScript checks the type:
- * `topic<Order>('orders.created')`.
+ * Creates a typed topic, which the calls that publish, subscribe, request, respond, broadcast or listen accept in
+ * place of a name. With a schema, each body is validated when it is sent and when it arrives. Without one, only
+ * TypeScript checks the type: `topic<Order>('orders.created')`.
  *
- * A second schema types and validates the replies to requests: `topic('price', Ask, Answer)`.
+ * A second schema types and validates the replies to requests, and each chunk of a stream:
+ * `topic('price', Ask, Answer)`.
  *
  * Throws `Validation` for an invalid name, and for a schema without `~standard`.
  */

@@ -4,17 +4,43 @@ import type { Clock } from '../base/clock.ts'
 import type { Message } from '../message/message.ts'
 import type { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { awaitValidation, type StandardSchema, validateOutgoing } from '../message/schema.ts'
-import { Reply, type RequestHandler } from './reply.ts'
+import { isStreamed, Reply, type RequestHandler } from './reply.ts'
 
-/** Wraps a responder's handler, so that an invalid reply fails the request and is not sent. */
+/** Wraps a responder's handler, so that an invalid reply or chunk fails the request and is not sent. */
 export function withValidAnswer(handler: RequestHandler, schema: StandardSchema): RequestHandler {
   return async (request) => {
+    const check = async (answer: unknown) => {
+      const body = answer instanceof Reply ? answer.body : answer
+      const result = await validateOutgoing(schema, body, `the reply to '${request.topic}'`)
+      if (result?.error !== undefined) throw result.error
+      return answer
+    }
     const answer = await handler(request)
-    const body = answer instanceof Reply ? answer.body : answer
-    const result = await validateOutgoing(schema, body, `the reply to '${request.topic}'`)
-    if (result?.error !== undefined) throw result.error
-    return answer
+    return isStreamed(answer) ? checkEach(answer, check) : await check(answer)
   }
+}
+
+/**
+ * Passes each item of `source` through `check`, and ends `source` if that rejects. An async generator would not do,
+ * since its `return` waits for a pending `next`.
+ */
+export function checkEach<T>(source: AsyncIterable<T>, check: (item: T) => Promise<T>): AsyncIterableIterator<T> {
+  const iterator = source[Symbol.asyncIterator]()
+  const checked: AsyncIterableIterator<T> = {
+    async next() {
+      const step = await iterator.next()
+      if (step.done) return step
+      try {
+        return { done: false, value: await check(step.value) }
+      } catch (error) {
+        await iterator.return?.()
+        throw error
+      }
+    },
+    return: async () => (await iterator.return?.()) ?? { done: true, value: undefined },
+    [Symbol.asyncIterator]: () => checked,
+  }
+  return checked
 }
 
 /**

@@ -12,10 +12,14 @@ import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
+import { callersTrace, runIsolated, Tasks } from '../base/handler-context.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import type { Message } from '../message/message.ts'
 import { RequestReplyMessage } from '../message/request-reply-message.ts'
+import { awaitValidation, type StandardSchema, validateOutgoing } from '../message/schema.ts'
+import type { Topic } from '../message/topic.ts'
 import type { SessionContext } from '../publish/session-context.ts'
+import { traceOf } from '../tracing/trace-context.ts'
 import type { PermissionWatch } from './permission-watch.ts'
 
 /**
@@ -66,6 +70,8 @@ interface Call {
 }
 
 export class Broadcaster {
+  /** The running handlers of all listeners. `close` and `drain` do not wait for them. */
+  readonly tasks = new Tasks(this)
   readonly #context: SessionContext
   readonly #calls = new Map<number, Call>()
   #unsent: Call[] = []
@@ -73,6 +79,8 @@ export class Broadcaster {
   #lastNumber = 0
   readonly #listeners = new Map<number, ActiveListener>()
   #closed: MeshError | undefined
+  /** Resolves when the broadcasts that wait for an asynchronous validator have gone on. Later ones wait behind them. */
+  #validating: Promise<unknown> | undefined
   readonly #permissions: PermissionWatch
 
   constructor(context: SessionContext, permissions: PermissionWatch) {
@@ -80,22 +88,68 @@ export class Broadcaster {
     this.#context = context
   }
 
-  async send(topic: string, body: unknown, options: BroadcastOptions | undefined): Promise<number> {
-    checkTopic(topic)
-    const message = encodeRequestOrReply(body, options)
-    if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
-    return await this.#call(['send', ++this.#lastNumber, topic, message])
+  send(topic: Topic, body: unknown, options: BroadcastOptions): Promise<number> {
+    const send = (traced: BroadcastOptions | undefined) => this.#send(topic, body, traced)
+    return this.#context.telemetry?.send('broadcast', topic.name, options, callersTrace(), send) ?? send(options)
   }
 
-  async listen(pattern: string, handler: (message: Message) => unknown, options: ListenOptions): Promise<Listener> {
+  async #send({ name, schema }: Topic, body: unknown, options: BroadcastOptions | undefined): Promise<number> {
+    const { clock, commandTimeoutMs } = this.#context
+    checkTopic(name)
+    const validation = schema && validateOutgoing(schema, body, `the broadcast on '${name}'`)
+    const message = encodeRequestOrReply(body, options, callersTrace())
+    if (validation !== undefined || this.#validating !== undefined) {
+      const validated = validation && awaitValidation(validation, clock, commandTimeoutMs, undefined)
+      const turn = Promise.allSettled([this.#validating, validated])
+      this.#validating = turn
+      const [, result] = await turn
+      if (this.#validating === turn) this.#validating = undefined
+      if (result.status === 'rejected') throw result.reason
+    }
+    if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
+    return await this.#call(['send', ++this.#lastNumber, name, message])
+  }
+
+  /** Runs a listener's handler in the trace of the message's sender, once the message is valid. */
+  async #handle(
+    message: RequestReplyMessage,
+    schema: StandardSchema | undefined,
+    handler: (message: Message) => unknown,
+  ): Promise<void> {
+    const isReadable = message.areHeadersReadable
+    const processing = isReadable ? this.#context.telemetry?.process(message, undefined) : undefined
+    const task = this.tasks.begin(processing?.trace ?? (isReadable ? traceOf(message) : undefined))
+    const run = async () => {
+      if (schema !== undefined) await message.validate(schema, `the broadcast on '${message.topic}'`)
+      if (schema !== undefined && message.problem !== undefined) throw message.problem
+      await runIsolated(task, handler, message)
+    }
+    try {
+      await (processing === undefined ? run() : processing.run(run))
+    } finally {
+      this.tasks.end(task)
+    }
+  }
+
+  async listen(
+    { name: pattern, schema }: Topic,
+    handler: (message: Message) => unknown,
+    options: ListenOptions,
+  ): Promise<Listener> {
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'listen needs a function for its messages')
     const { signal } = options
     if (signal?.aborted) throw aborted(signal, 'not-applied')
     const number = ++this.#lastNumber
-    const listener = new ActiveListener(pattern, handler, options, this.#context, async () => {
-      if (this.#listeners.delete(number)) await this.#call(['unlisten', number]).catch(() => {})
-    })
+    const listener = new ActiveListener(
+      pattern,
+      (message) => this.#handle(message, schema, handler),
+      options,
+      this.#context,
+      async () => {
+        if (this.#listeners.delete(number)) await this.#call(['unlisten', number]).catch(() => {})
+      },
+    )
     this.#listeners.set(number, listener)
     await this.#call(['listen', number, pattern]).catch((error: unknown) => {
       void listener.close()
@@ -213,7 +267,7 @@ class ActiveListener implements Listener {
   readonly pattern: string
   readonly outcome = new ClosedPromise()
   isRegistered = false
-  readonly #handler: (message: Message) => unknown
+  readonly #handler: (message: RequestReplyMessage) => unknown
   readonly #onMissed: NonNullable<ListenOptions['onMissed']>
   readonly #context: SessionContext
   readonly #unregister: () => Promise<void>
@@ -229,7 +283,7 @@ class ActiveListener implements Listener {
 
   constructor(
     pattern: string,
-    handler: (message: Message) => unknown,
+    handler: (message: RequestReplyMessage) => unknown,
     { onMissed }: ListenOptions,
     context: SessionContext,
     unregister: () => Promise<void>,

@@ -1,8 +1,9 @@
-/** The function `reply`, with which a responder's handler adds headers or a content type to its reply. */
+/** What a responder's handler may return, and the function `reply`, with which it adds headers or a content type. */
 import type { Headers } from '../../wire/message/message.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { rejectUnknown } from '../base/options.ts'
-import type { Message } from '../message/message.ts'
+import { encodeRequestOrReply } from '../message/encode.ts'
+import type { RequestMessage } from '../message/message.ts'
 
 /** Options of `reply`. */
 export interface ReplyOptions {
@@ -39,7 +40,21 @@ export function reply<T = unknown>(body?: T, options?: ReplyOptions): Reply<T> {
   return new Reply(body as T, options || {})
 }
 
-/** The handler of `respond`. It returns the body of the reply, or a `reply` with that body, or a promise of either. */
+/** What a handler answers with: the body of the reply or a `reply` with that body, or an async iterable of those. */
+export type RequestAnswer<Answer = unknown> = Answer | Reply<Answer> | AsyncIterable<Answer | Reply<Answer>>
+
+/** The handler of `respond`. It returns its answer or a promise of it. To stream a reply, it is an async generator. */
 export type RequestHandler<Ask = unknown, Answer = unknown> = (
-  request: Message<Ask>,
-) => Answer | Reply<Answer> | Promise<Answer | Reply<Answer>>
+  request: RequestMessage<Ask>,
+) => RequestAnswer<Answer> | Promise<RequestAnswer<Answer>>
+
+/** Encodes a reply, or a chunk of one. Throws MeshError Validation or PayloadTooLarge. */
+export function encodeAnswer(answer: unknown, correlationId: string | undefined): Uint8Array {
+  if (!(answer instanceof Reply))
+    return encodeRequestOrReply(answer, correlationId === undefined ? undefined : { correlationId })
+  return encodeRequestOrReply(answer.body, { headers: answer.headers, contentType: answer.contentType, correlationId })
+}
+
+export function isStreamed(answer: unknown): answer is AsyncIterable<unknown> {
+  return typeof answer === 'object' && answer !== null && Symbol.asyncIterator in answer
+}

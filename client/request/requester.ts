@@ -14,8 +14,15 @@ import {
   type QueryKind,
   type QueryRequest,
 } from '../../wire/frames/queries.ts'
+import {
+  Ending,
+  type Feedback,
+  type FeedbackItem,
+  type RepliedItem,
+  type RequestItem,
+} from '../../wire/frames/requests.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
-import { encodeSessionFrame, type RepliedItem, type RequestItem } from '../../wire/frames/session.ts'
+import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkTopic } from '../../wire/model/name-checks.ts'
@@ -23,8 +30,8 @@ import { aborted, onAbort } from '../base/abort.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { meshErrorOf, unencodable } from '../base/errors.ts'
-import { callersTrace } from '../base/handler-context.ts'
-import { positive } from '../base/option-values.ts'
+import { callersRequest, callersTrace, type ParentRequest } from '../base/handler-context.ts'
+import { flag, positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { thrownError } from '../base/serialize-error.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
@@ -33,6 +40,8 @@ import { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { awaitValidation, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import { TopicCheckCache } from '../publish/topic-check-cache.ts'
+import { OpenStreams } from './open-streams.ts'
+import type { StreamReceiver } from './stream-receiver.ts'
 
 /** The maximum number of pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
@@ -53,7 +62,7 @@ const EARLY_REQUESTS = 16
  */
 const OPEN_QUERIES_MAX = 512
 
-/** Options of `client.request`. An unknown option or an invalid value fails with `Validation`. */
+/** Options of `client.request`, `requestStream` and `requestAll`. An unknown option or an invalid value fails with `Validation`. */
 export interface RequestOptions {
   /** Metadata beside the body. Values can have any type that a body can have. */
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
@@ -62,16 +71,22 @@ export interface RequestOptions {
   readonly contentType?: string | undefined
   /** Passed to the responder, and copied to the reply. */
   readonly correlationId?: string | undefined
-  /** Aborts the call with `Aborted`. The responder may still handle the request. */
+  /** Aborts the call with `Aborted`. The responder's `signal` aborts too, but its handler may have run. */
   readonly signal?: AbortSignal | undefined
   /**
-   * How long to wait for the reply, in milliseconds. Values above a day, including `Infinity`, count as a day. Default:
-   * the client's `requestTimeoutMs`.
+   * How long to wait for the reply, or for each chunk of a stream, in milliseconds. Values above a day, including
+   * `Infinity`, count as a day. Default: the client's `requestTimeoutMs`.
    */
   readonly timeoutMs?: number | undefined
+  /**
+   * A request that a responder's handler makes inherits the deadline and the cancellation of the request that is being
+   * handled. With `true` it does not, as a compensation needs. Default `false`.
+   */
+  readonly detached?: boolean | undefined
 }
 
 const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
+  'detached',
   'headers',
   'contentType',
   'correlationId',
@@ -79,17 +94,32 @@ const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
   'timeoutMs',
 ]
 
-/** The maximum number of aborted requests that one request frame tells the node to forget. */
-const WITHDRAWN_AT_ONCE_MAX = 1_024
+/** A request's timeout is corrected if the request has waited this long to be sent, milliseconds. */
+const AGED_MS = 5
 const nothing = new Uint8Array(0)
 
-interface Waiting {
-  readonly what: string
+/** A request that is checked and encoded. */
+export interface PreparedRequest {
   readonly topic: string
-  readonly deadlineMs: number
+  readonly message: Uint8Array
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  readonly parent: ParentRequest | undefined
+  /** Set while an asynchronous validator runs. */
+  readonly validation: Promise<ValidationResult> | undefined
+}
+
+interface Waiting {
+  /** The topic of a request, or the description of a query. */
+  readonly subject: string
+  readonly isQuery: boolean
+  /** Infinity while the application does not wait for a stream's next chunk. */
+  deadlineMs: number
   isSent: boolean
+  stream: StreamReceiver | undefined
+  /** Stops watching the signal and the parent request. */
+  unwatch: (() => void) | undefined
   readonly resolve: (value: never) => void
-  readonly reject: (error: MeshError) => void
 }
 
 export class Requester {
@@ -106,8 +136,9 @@ export class Requester {
   #unsentQueries: Query[] = []
   /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
   readonly #openQueries = new Set<number>()
-  /** The numbers of sent requests that were aborted. The next request frame tells the node to forget them. */
-  #withdrawn: number[] = []
+  /** Cancellations and credit for requests that were sent. */
+  #unsentFeedback: FeedbackItem[] = []
+  readonly #streams: OpenStreams
   /** True while the client is leaving a stopping node. New requests and queries then wait for the next attachment. */
   #isHeld = false
   #onDrained: (() => void)[] = []
@@ -118,6 +149,7 @@ export class Requester {
     this.#timeoutMs = timeoutMs
     this.#context = context
     this.#deadlines = new Deadlines(context.clock, (nowMs) => this.#expire(nowMs))
+    this.#streams = new OpenStreams(context.clock, (number, credit) => this.#sendFeedback(number, credit))
   }
 
   request(
@@ -138,36 +170,75 @@ export class Requester {
     options: RequestOptions | undefined,
     schema: StandardSchema | undefined,
   ): Promise<Message> {
-    if (this.#closed !== undefined) return Promise.reject(this.#closed)
-    const { signal } = options ?? {}
-    let timeoutMs: number
-    let message: Uint8Array
-    let validation: Promise<ValidationResult> | undefined
+    let request: PreparedRequest
     try {
-      rejectUnknown('request', options, REQUEST_OPTIONS, 'third')
-      this.#topics.check(topic)
-      if (schema !== undefined) validation = validateOutgoing(schema, body, `the request to '${topic}'`)
-      message = encodeRequestOrReply(body, options, callersTrace())
-      timeoutMs = Math.min(positive('timeoutMs', options?.timeoutMs, this.#timeoutMs), limits.delayMsMax)
+      request = this.prepare('request', topic, body, options, schema)
     } catch (error) {
       return Promise.reject(error)
     }
-    if (validation === undefined) return this.#enqueue(topic, message, timeoutMs, signal)
+    const { validation, timeoutMs, signal } = request
+    if (validation === undefined) return this.send(request, timeoutMs)
     const validated = awaitValidation(validation, this.#context.clock, timeoutMs, signal)
-    return validated.then((leftMs) => this.#enqueue(topic, message, leftMs, signal))
+    return validated.then((leftMs) => this.send(request, leftMs))
   }
 
-  #enqueue(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal | undefined): Promise<Message> {
+  /** Throws MeshError if an argument is invalid, or the client is closed. */
+  prepare(
+    call: string,
+    topic: string,
+    body: unknown,
+    options: RequestOptions | undefined,
+    schema: StandardSchema | undefined,
+  ): PreparedRequest {
+    if (this.#closed !== undefined) throw this.#closed
+    const signal = rejectUnknown(call, options, REQUEST_OPTIONS, 'third')
+    this.#topics.check(topic)
+    const validation = schema && validateOutgoing(schema, body, `the request to '${topic}'`)
+    const message = encodeRequestOrReply(body, options, callersTrace())
+    const timeoutMs = Math.min(positive('timeoutMs', options?.timeoutMs, this.#timeoutMs), limits.delayMsMax)
+    const parent = flag('detached', options?.detached, false) ? undefined : callersRequest()
+    return { topic, message, timeoutMs, signal, parent, validation }
+  }
+
+  /**
+   * Sends a request to any responder, or only to `listener`. With a `stream`, the promise settles when that has ended,
+   * and has no value.
+   */
+  send(request: PreparedRequest, leftMs: number, listener = 0, stream?: StreamReceiver): Promise<Message> {
+    const { topic, message, signal, parent } = request
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (this.#waiting.size >= REQUESTS_MAX) {
       return Promise.reject(new MeshError('Overloaded', 'too many requests wait for replies'))
     }
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
+    const timeoutMs = parent === undefined ? leftMs : Math.min(leftMs, parent.deadlineMs - this.#context.clock.now())
+    if (parent !== undefined && (parent.cancelledBy !== undefined || timeoutMs <= 0)) {
+      return Promise.reject(parentEnded(parent, 'not-applied'))
+    }
     const number = ++this.#lastNumber
-    this.#pushUnsent([number, topic, timeoutMs, message])
-    const replied = this.#wait<Message>(number, `request to '${topic}'`, topic, timeoutMs)
+    const replied = this.#wait<Message>(number, topic, false, timeoutMs, signal, parent)
+    const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request.timeoutMs)
+    const row = [number, topic, timeoutMs, message] as const
+    this.#pushUnsent(windowBytes + listener === 0 ? row : [...row, windowBytes, listener])
     if (this.#unsentRequests.length === this.#earlyCount) this.#sendEarly()
-    return signal === undefined ? replied : this.#abortable(number, replied, signal)
+    return replied
+  }
+
+  /** Connects a stream with its pending request. Returns its first window. */
+  #open(number: number, stream: StreamReceiver, timeoutMs: number): number {
+    const waiting = this.#waiting.get(number)!
+    waiting.stream = stream
+    return this.#streams.add(number, stream, {
+      setWaiting: (isWaiting) => {
+        waiting.deadlineMs = isWaiting ? this.#context.clock.now() + timeoutMs : Number.POSITIVE_INFINITY
+        if (this.#waiting.get(number) === waiting) this.#deadlines.add(waiting.deadlineMs)
+      },
+      end: (how, error) => {
+        this.#sendFeedback(number, [Ending[how]])
+        if (error === undefined) this.#take(number)?.resolve(undefined as never)
+        else this.#reject(number, error)
+      },
+    })
   }
 
   #sendEarly(): void {
@@ -190,18 +261,18 @@ export class Requester {
     this.#queries.set(query.id, query)
     this.#unsentQueries.push(query)
     const name = options.name === undefined ? '' : ` '${options.name}'`
-    const answered = this.#wait<QueryAnswer<Kind>>(
-      query.id,
-      `query of ${what}${name}`,
-      '',
-      Math.min(this.#timeoutMs, timeoutMsMax),
-    )
-    return signal === undefined ? answered : this.#abortable(query.id, answered, signal)
+    const timeoutMs = Math.min(this.#timeoutMs, timeoutMsMax)
+    return this.#wait<QueryAnswer<Kind>>(query.id, `query of ${what}${name}`, true, timeoutMs, signal, undefined)
   }
 
   /** Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     this.#earlyCount = EARLY_REQUESTS
+    // Feedback is not held back, since a stream that the client waits for needs its credit.
+    if (this.#unsentFeedback.length > 0) {
+      for (const rows of splitIntoFrames(this.#unsentFeedback.splice(0), requestBytes))
+        send(encodeRowFrame(FrameKind.request, rows))
+    }
     if (this.#isHeld) return
     const queries = this.#unsentQueries
     this.#unsentQueries = []
@@ -222,17 +293,24 @@ export class Requester {
     if (this.#unsentRequests.length === 0) return
     const requests = this.#unsentRequests
     this.#unsentRequests = []
-    for (const rows of splitIntoFrames(requests, requestBytes)) {
-      const waiting = rows.filter(([number]) => this.#markSent(number))
-      if (waiting.length > 0) send(encodeRowFrame(FrameKind.request, this.#withWithdrawn(waiting)))
+    const nowMs = this.#context.clock.now()
+    const pending: RequestItem[] = []
+    for (const row of requests) {
+      const waiting = this.#waiting.get(row[0])
+      if (waiting === undefined) continue
+      waiting.isSent = true
+      // The responder gets the time that is left, which is less after an outage.
+      const leftMs = Math.max(1, Math.ceil(waiting.deadlineMs - nowMs))
+      pending.push(row[2] - leftMs < AGED_MS ? row : (row.with(2, leftMs) as unknown as RequestItem))
     }
+    for (const rows of splitIntoFrames(pending, requestBytes)) send(encodeRowFrame(FrameKind.request, rows))
   }
 
   #encodeQuery(query: Query): Uint8Array | undefined {
     try {
       return encodeSessionFrame(FrameKind.query, query)
     } catch (cause) {
-      return void this.#take(query.id)?.reject(unencodable(`query of ${query.what}`, cause))
+      return void this.#reject(query.id, unencodable(`query of ${query.what}`, cause))
     }
   }
 
@@ -253,53 +331,62 @@ export class Requester {
     this.#isHeld = false
     this.#openQueries.clear()
     this.#unsentQueries = [...this.#queries.values()]
+    this.#streams.sendCredit()
   }
 
   replied(items: readonly RepliedItem[]): void {
     const wallMs = this.#context.clock.wallMs()
     for (const [number, bytes, code, text, thrown] of items) {
-      const waiting = this.#take(number)
+      const waiting = this.#waiting.get(number)
       if (waiting === undefined) continue
       if (bytes === null) {
         const error = code ?? 'Remote'
         // Only an error that a responder threw (`Remote`) becomes the `cause`. All other errors come from the cluster.
         const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
-        waiting.reject(meshErrorOf(error, `${waiting.what}: ${text ?? error}`, { cause }))
-      } else {
-        const fields = { id: `reply-${number}`, topic: waiting.topic, wallMs, bytes }
-        const reply = new RequestReplyMessage(fields)
-        if (reply.problem === undefined) waiting.resolve(reply as never)
-        else
-          waiting.reject(new MeshError('Protocol', reply.problem.message, { outcome: 'applied', cause: reply.problem }))
+        this.#reject(number, meshErrorOf(error, `${describe(waiting)}: ${text ?? error}`, { cause }))
+      } else if (waiting.stream === undefined) this.#resolve(number, waiting, bytes, wallMs)
+      else if (code === true) waiting.stream.arrived(bytes, wallMs)
+      else {
+        // A responder of 0.7.0 answers with an ordinary reply.
+        waiting.stream.add(bytes, wallMs)
+        this.#take(number)?.resolve(undefined as never)
       }
     }
   }
 
+  #resolve(number: number, { subject, resolve }: Waiting, bytes: Uint8Array, wallMs: number): void {
+    const reply = new RequestReplyMessage({ id: `reply-${number}`, topic: subject, wallMs, bytes })
+    const { problem } = reply
+    if (problem !== undefined) {
+      return this.#reject(number, new MeshError('Protocol', problem.message, { outcome: 'applied', cause: problem }))
+    }
+    this.#take(number)
+    resolve(reply as never)
+  }
+
   answered({ id, code, message, value }: Answer): void {
-    const waiting = this.#take(id)
-    if (code === undefined) waiting?.resolve(value as never)
+    if (code === undefined) this.#take(id)?.resolve(value as never)
     else if (code === 'Protocol' && message?.startsWith('there is no query '))
-      waiting?.reject(new MeshError('Unsupported', `${message} in the release of this node: upgrade the node`))
-    else waiting?.reject(meshErrorOf(code, message))
+      this.#reject(id, new MeshError('Unsupported', `${message} in the release of this node: upgrade the node`))
+    else this.#reject(id, meshErrorOf(code, message))
   }
 
   /** Fails the requests that were sent in the lost session, because their replies cannot reach a new session. */
   sessionLost(error: MeshError): void {
-    this.#withdrawn = []
-    for (const [number, { isSent }] of this.#waiting.entries()) {
-      if (isSent && !this.#queries.has(number)) this.#take(number)?.reject(error)
-    }
+    this.#unsentFeedback = []
+    for (const [number, { isSent, isQuery }] of this.#waiting.entries())
+      if (isSent && !isQuery) this.#reject(number, error)
   }
 
   failQueries(error: MeshError): void {
     this.#unsentQueries = []
-    for (const number of [...this.#queries.keys()]) this.#take(number)?.reject(error)
+    for (const number of [...this.#queries.keys()]) this.#reject(number, error)
   }
 
   close(error: (isSent: boolean) => MeshError): void {
     this.#closed ??= error(false)
     this.#deadlines.stop()
-    for (const [number, { isSent }] of this.#waiting.entries()) this.#take(number)?.reject(error(isSent))
+    for (const [number, { isSent }] of this.#waiting.entries()) this.#reject(number, error(isSent))
   }
 
   #pushUnsent(row: RequestItem): void {
@@ -310,43 +397,50 @@ export class Requester {
     this.#unsentRequests.push(row)
   }
 
-  #wait<T>(number: number, what: string, topic: string, timeoutMs: number): Promise<T> {
+  #wait<T>(
+    number: number,
+    subject: string,
+    isQuery: boolean,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    parent: ParentRequest | undefined,
+  ): Promise<T> {
     // If no other request or query is pending, more are unlikely to follow in this event-loop turn. So send this one
     // early, instead of waiting until the end of the turn to batch it.
     const deadlineMs = this.#context.scheduleFlush(this.#waiting.size === 0) + timeoutMs
     this.#deadlines.add(deadlineMs)
+    const unwatch = signal === undefined && parent === undefined ? undefined : this.#watch(number, signal, parent)
     return new Promise<T>((resolve) => {
-      this.#waiting.set(number, {
-        what,
-        topic,
-        deadlineMs,
-        isSent: false,
-        resolve: resolve as Waiting['resolve'],
-        reject: (error) => rejectWithCaller(resolve, error),
-      })
+      this.#waiting.set(number, { subject, isQuery, deadlineMs, isSent: false, stream: undefined, unwatch, resolve })
     })
   }
 
-  #abortable<T>(number: number, answered: Promise<T>, signal: AbortSignal): Promise<T> {
-    const cancel = onAbort(signal, () => {
-      const isQuery = this.#queries.has(number)
-      const waiting = this.#take(number)
-      if (waiting === undefined) return
-      const mayApply = waiting.isSent && !isQuery
-      waiting.reject(aborted(signal, mayApply ? 'unknown' : 'not-applied'))
-      if (mayApply) this.#withdrawn.push(number)
-    })
-    return answered.finally(cancel)
+  #watch(number: number, signal: AbortSignal | undefined, parent: ParentRequest | undefined): () => void {
+    const unwatchSignal = signal && onAbort(signal, () => this.#cancel(number, (outcome) => aborted(signal, outcome)))
+    const unwatchParent = parent?.onCancel(() => this.#cancel(number, (outcome) => parentEnded(parent, outcome)))
+    return () => {
+      unwatchSignal?.()
+      unwatchParent?.()
+    }
   }
 
-  /**
-   * Tells the node to forget aborted requests, which frees its capacity for new ones. To do so, this method prepends a
-   * row for each aborted request, with its number, an empty topic and no timeout.
-   */
-  #withWithdrawn(requests: readonly RequestItem[]): readonly RequestItem[] {
-    if (this.#withdrawn.length === 0) return requests
-    const rows = this.#withdrawn.splice(0, WITHDRAWN_AT_ONCE_MAX).map((number): RequestItem => [number, '', 0, nothing])
-    return [...rows, ...requests]
+  /** Fails a pending call, and tells the responder of a request to stop. */
+  #cancel(number: number, errorOf: (outcome: 'unknown' | 'not-applied') => MeshError): void {
+    const waiting = this.#waiting.get(number)
+    if (waiting === undefined) return
+    const mayApply = waiting.isSent && !waiting.isQuery
+    const error = errorOf(mayApply ? 'unknown' : 'not-applied')
+    if (mayApply) this.#sendFeedback(number, [error.code === 'Timeout' ? Ending.timedOut : Ending.aborted])
+    this.#reject(number, error)
+  }
+
+  #sendFeedback(number: number, feedback: Feedback): void {
+    if (!this.#waiting.get(number)?.isSent) return
+    const isCredit = feedback[0] === 0
+    // Credit would pile up during an outage. It is repeated anyway.
+    if (isCredit && this.#unsentFeedback.length > 2 * this.#waiting.size + UNSENT_OVER_MAX) return
+    this.#unsentFeedback.push([number, '', 0, nothing, ...feedback])
+    this.#context.scheduleFlush(isCredit)
   }
 
   #markSent(number: number): boolean {
@@ -356,36 +450,54 @@ export class Requester {
     return true
   }
 
+  #reject(number: number, error: MeshError): void {
+    const waiting = this.#take(number)
+    if (waiting !== undefined) rejectWithCaller(waiting.resolve as (rejected: Promise<never>) => void, error)
+  }
+
   #take(number: number): Waiting | undefined {
     const waiting = this.#waiting.delete(number)
-    const wasOpen = this.#queries.delete(number) && this.#openQueries.delete(number)
+    if (waiting === undefined) return undefined
+    waiting.unwatch?.()
+    if (waiting.stream !== undefined) this.#streams.delete(number)
+    const wasOpen = waiting.isQuery && this.#queries.delete(number) && this.#openQueries.delete(number)
     if (wasOpen && this.#unsentQueries.length > 0) this.#context.scheduleFlush(false)
     if (this.#onDrained.length > 0 && !this.#awaitsReply()) for (const notify of this.#onDrained.splice(0)) notify()
     return waiting
   }
 
   #awaitsReply(): boolean {
-    return this.#waiting.some((number, { isSent }) => isSent && !this.#queries.has(number))
+    return this.#waiting.some((_, { isSent, isQuery }) => isSent && !isQuery)
   }
 
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const [number, { what, deadlineMs, isSent, reject }] of this.#waiting.entries()) {
-      if (deadlineMs > nowMs) {
-        if (deadlineMs < earliestMs) earliestMs = deadlineMs
+    for (const [number, waiting] of this.#waiting.entries()) {
+      if (waiting.deadlineMs > nowMs) {
+        earliestMs = Math.min(earliestMs, waiting.deadlineMs)
         continue
       }
-      const isQuery = this.#queries.has(number)
-      this.#take(number)
       const { code, message } = this.#context.problem()
-      if (isSent) {
-        reject(new MeshError('Timeout', `${what}: no answer in time`, { outcome: isQuery ? 'not-applied' : 'unknown' }))
-      } else reject(new MeshError(code, `${what}: not sent in time; ${message}`, { outcome: 'not-applied' }))
+      this.#cancel(number, (outcome) =>
+        waiting.isSent
+          ? new MeshError('Timeout', `${describe(waiting)}: no answer in time`, { outcome })
+          : new MeshError(code, `${describe(waiting)}: not sent in time; ${message}`, { outcome }),
+      )
     }
     return earliestMs
   }
 }
 
-function requestBytes([, topic, , message]: RequestItem): number {
+function describe({ subject, isQuery }: Waiting): string {
+  return isQuery ? subject : `request to '${subject}'`
+}
+
+function parentEnded({ cancelledBy }: ParentRequest, outcome: 'unknown' | 'not-applied'): MeshError {
+  const code = cancelledBy === undefined || cancelledBy.code === 'Timeout' ? 'Timeout' : 'Aborted'
+  const text = `the request that is being handled ${code === 'Timeout' ? 'has timed out' : 'was cancelled'}`
+  return new MeshError(code, `${text}; a request that must go on needs 'detached'`, { outcome, cause: cancelledBy })
+}
+
+function requestBytes([, topic, , message]: RequestItem | FeedbackItem): number {
   return rowBytes(message, topic)
 }

@@ -1,98 +1,83 @@
-/**
- * Handles incoming requests. Each request goes to a responder whose pattern matches, and the replies of one event-loop
- * turn are batched.
- */
+/** The responders of a client. It registers them with the cluster, and finds the one that a request is for. */
 
-import { ShuffledRoundRobin } from '../../wire/collections/shuffled-round-robin.ts'
-import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { FrameKind } from '../../wire/frame.ts'
-import { encodeRowFrame } from '../../wire/frames/rows.ts'
-import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
-import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
+import type { RequestedItem } from '../../wire/frames/requests.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
-import { onAbort } from '../base/abort.ts'
+import { type CallOptions, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
-import { closedFor, runFor, type Task, Tasks } from '../base/handler-context.ts'
-import { readThrown } from '../base/serialize-error.ts'
-import { isThenable, within } from '../base/timeouts.ts'
+import { closedFor, type Tasks } from '../base/handler-context.ts'
+import { wholeNumber } from '../base/option-values.ts'
+import { rejectUnknown } from '../base/options.ts'
+import { within } from '../base/timeouts.ts'
 import { SessionResource } from '../consume/session-resource.ts'
-import { encodeRequestOrReply } from '../message/encode.ts'
 import type { Message } from '../message/message.ts'
-import { RequestReplyMessage } from '../message/request-reply-message.ts'
+import type { RequestReplyMessage } from '../message/request-reply-message.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
-import type { CloseOptions, Handler, Subscription } from '../subscribe/subscription.ts'
-import { traceOf } from '../tracing/trace-context.ts'
+import type { CloseOptions, Subscription } from '../subscribe/subscription.ts'
+import { Admission } from './admission.ts'
 import { withValidAnswer } from './answer-schema.ts'
+import { IncomingRequests, OPEN_MAX } from './incoming-requests.ts'
+import type { OpenRequest, Served } from './open-requests.ts'
 import type { PermissionWatch } from './permission-watch.ts'
-import { Reply } from './reply.ts'
+import type { RequestHandler } from './reply.ts'
 
-/**
- * The maximum number of requests that are handled at the same time. Further ones are rejected, so that their requesters
- * fail fast.
- */
-const RUNNING_MAX = 16_384
 const CLOSE_TIMEOUT_MS = 30_000
-/**
- * The exclusive upper bound of the random integers that pick a responder for a request. It is far larger than the
- * number of responders, so that the choice has no noticeable bias.
- */
-const DRAWS = 2 ** 30
-/** The maximum number of topics whose matching responders are cached. A full cache is cleared. */
-const TOPICS_MAX = 1_024
 /** How long a closing responder waits for the cluster to unregister it (the command `unlisten`), milliseconds. */
 const UNLISTEN_TIMEOUT_MS = 2_000
 
-interface Running {
-  readonly message: RequestReplyMessage
-  readonly task: Task
-  readonly pattern: string
-  /** The request's index in the array `Responders.#running`, so that it can be removed without a search. */
-  at: number
+/** Options of `client.respond`. */
+export interface RespondOptions extends CallOptions {
+  /**
+   * The most handlers that run at the same time, up to 16,384. Further requests wait in their order, or are declined
+   * if they could not be answered in time. Default: no limit, until the handlers keep missing their deadlines.
+   */
+  readonly concurrency?: number | undefined
 }
 
 export class Responders {
+  readonly incoming: IncomingRequests
   readonly #context: SessionContext
-  readonly #responders: Responder[] = []
-  #replies: ReplyItem[] = []
-  readonly #running: Running[] = []
-  /** Tracks the running handlers of all responders, so that `close` and `drain` can wait for them. */
-  readonly tasks: Tasks
-  /**
-   * Caches the responders whose patterns match each topic, with the state of their round robin. Topics without a
-   * responder are not cached.
-   */
-  readonly #byTopic = new Map<string, ShuffledRoundRobin<Responder>>()
-  #onDrained: (() => void)[] = []
+  readonly #responders = new Set<Responder>()
+  /** A closing responder stays here until the cluster has unregistered it, since requests may still arrive. */
+  readonly #byListener = new Map<number, Responder>()
+  /** Counts the requests that name no listener, which the matching responders take in turn. */
+  #turn = 0
   readonly #permissions: PermissionWatch
 
   constructor(context: SessionContext, permissions: PermissionWatch) {
     this.#permissions = permissions
     this.#context = context
-    this.tasks = new Tasks(context.client)
+    this.incoming = new IncomingRequests(context)
+  }
+
+  get tasks(): Tasks {
+    return this.incoming.tasks
   }
 
   async respond(
     { name: pattern, schema, answerSchema }: Topic,
-    handler: Handler,
-    signal: AbortSignal | undefined,
+    handler: RequestHandler,
+    options: RespondOptions | undefined,
   ): Promise<Subscription> {
+    const signal = rejectUnknown('respond', options, ['concurrency', 'signal'])
+    const given = options ? options.concurrency : undefined
+    const concurrency = given === undefined ? undefined : wholeNumber('concurrency', given, 1, OPEN_MAX)
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'respond needs a function that answers')
     const answer = answerSchema === undefined ? handler : withValidAnswer(handler, answerSchema)
     const responder = new Responder(
       pattern,
       schema === undefined ? answer : validating(schema, answer),
+      concurrency,
       this,
       this.#context.clock,
     )
-    this.#responders.push(responder)
-    this.#byTopic.clear()
+    this.#responders.add(responder)
     responder.signal = signal
     try {
       await responder.resource.create()
@@ -114,79 +99,51 @@ export class Responders {
   }
 
   requested(items: readonly RequestedItem[]): void {
-    const wallMs = this.#context.clock.wallMs()
-    for (const item of items) this.#take(item, wallMs)
+    this.incoming.requested(items, this.#responderFor)
   }
 
-  #take([token, topic, bytes]: RequestedItem, wallMs: number): void {
-    const responder = this.#responderFor(topic)
-    if (responder === undefined) return this.#reject(token, `no responder for '${topic}' here`)
-    if (this.#running.length >= RUNNING_MAX) return this.#reject(token, 'the responder is overloaded')
-    const message = new RequestReplyMessage({ id: token, topic, wallMs, bytes })
-    const { problem } = message
-    if (problem !== undefined)
-      return this.#reply([token, null, `the request cannot be decoded: ${errorText(problem.cause)}`])
-    const processing = this.#context.telemetry?.process(message, undefined)
-    const task = this.tasks.begin(processing === undefined ? traceOf(message) : processing.trace)
-    const running: Running = { message, task, pattern: responder.pattern, at: this.#running.length }
-    this.#running.push(running)
-    let returned: unknown
-    let isPromised: boolean
-    try {
-      const run = () => runFor(task, responder.handler, message)
-      returned = processing === undefined ? run() : processing.run(run)
-      isPromised = isThenable(returned)
-    } catch (error) {
-      return this.#failed(running, error)
-    }
-    if (!isPromised) return this.#answered(running, returned)
-    // The handler may return a non-native promise that calls back twice or throws. A native wrapper does neither.
-    Promise.resolve(returned).then(
-      (answer) => this.#answered(running, answer),
-      (error: unknown) => this.#failed(running, error),
-    )
+  readonly #responderFor = ([, topic, , , listener]: RequestedItem): Responder | undefined => {
+    if (listener) return this.#byListener.get(listener)
+    const matching = [...this.#responders].filter(({ pattern }) => topicMatches(pattern, topic))
+    return matching[this.#turn++ % matching.length]
   }
 
-  /** Only allowed while attached. */
-  flush(send: (frame: Uint8Array) => void): void {
-    if (this.#replies.length === 0) return
-    const replies = this.#replies
-    this.#replies = []
-    for (const rows of splitIntoFrames(replies, replyBytes)) send(encodeRowFrame(FrameKind.reply, rows))
-  }
-
-  sessionLost(): void {
-    // Drop the unsent replies. Their requests came through the lost session, so the replies cannot be routed.
-    this.#replies = []
+  sessionLost(error: MeshError): void {
+    this.incoming.abandon(error)
+    this.#byListener.clear()
     for (const responder of this.#responders) {
       responder.listener = undefined
       responder.resource.sessionLost()
     }
   }
 
-  get running(): number {
-    return this.#running.length
-  }
-
-  /** Stops accepting requests. Resolves when the running requests are answered, or at the deadline. */
-  async drain(timeoutMs: number): Promise<void> {
-    await Promise.all(this.#responders.map((responder) => responder.close({ timeoutMs })))
-  }
-
-  async drained(): Promise<void> {
-    if (this.#running.length > 0) await new Promise<void>((resolve) => this.#onDrained.push(resolve))
+  /**
+   * Stops accepting requests. Resolves when all requests are answered, or at the deadline, with the number of those that
+   * are not.
+   */
+  async drain(timeoutMs: number): Promise<number> {
+    const { open } = this.incoming
+    const closing = Promise.all([...this.#responders].map((responder) => responder.close({ timeoutMs })))
+    // Responders that were closed before may still have requests.
+    await Promise.all([closing, open.size > 0 && within(this.#context.clock, timeoutMs, open.drained())])
+    return open.size
   }
 
   abandon(error: MeshError): void {
-    this.#byTopic.clear()
-    for (const responder of this.#responders.splice(0)) responder.end(undefined)
-    for (const { message } of this.#running) message.abort(error)
+    for (const responder of this.#responders) {
+      this.#remove(responder)
+      responder.end(undefined)
+    }
+    this.incoming.abandon(error)
   }
 
   async close(responder: Responder, timeoutMs: number): Promise<void> {
+    const { clock } = this.#context
+    const untilMs = clock.now() + timeoutMs
     if (responder.listener !== undefined) await this.#unlisten(responder, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS))
     this.#remove(responder)
-    await within(this.#context.clock, timeoutMs, this.drained())
+    await within(clock, Math.max(0, untilMs - clock.now()), this.incoming.open.drained(responder))
+    this.incoming.release(responder)
     responder.end(undefined)
   }
 
@@ -200,8 +157,13 @@ export class Responders {
     const { pattern, resource, signal } = responder
     const begin: OnResult = ({ listener }, isLate) => {
       if (typeof listener !== 'number') throw new MeshError('Protocol', 'the answer to listen names no listener')
-      if (!isLate && !resource.isOver) responder.listener = listener
-      else this.#context.command({ type: 'unlisten', listener }, this.#context.commandTimeoutMs).catch(() => {})
+      if (isLate || resource.isOver) {
+        return void this.#context
+          .command({ type: 'unlisten', listener }, this.#context.commandTimeoutMs)
+          .catch(() => {})
+      }
+      responder.listener = listener
+      this.#byListener.set(listener, responder)
     }
     await this.#context.command({ type: 'listen', pattern }, this.#context.commandTimeoutMs, begin, signal)
   }
@@ -209,76 +171,19 @@ export class Responders {
   /** Ends a responder that could not be registered again after a lost session, or whose access was revoked. */
   lost(responder: Responder, error: MeshError): void {
     this.#remove(responder)
+    this.incoming.release(responder)
     this.#context.feed.emit({ type: 'responderEnded', pattern: responder.pattern, error })
     responder.end(error)
   }
 
-  /** All responders that match a topic share its requests. */
-  #responderFor(topic: string): Responder | undefined {
-    let rounds = this.#byTopic.get(topic)
-    if (rounds === undefined) {
-      const matching = this.#responders.filter(({ pattern }) => topicMatches(pattern, topic))
-      if (matching.length === 0) return undefined
-      rounds = new ShuffledRoundRobin(matching)
-      if (this.#byTopic.size >= TOPICS_MAX) this.#byTopic.clear()
-      this.#byTopic.set(topic, rounds)
-    }
-    return rounds.next(Math.floor(this.#context.clock.random() * DRAWS))
-  }
-
-  #answered(running: Running, answer: unknown): void {
-    const { message } = running
-    let bytes: Uint8Array
-    try {
-      const { body, headers, contentType } = answer instanceof Reply ? answer : new Reply(answer, {})
-      bytes = encodeRequestOrReply(body, { headers, contentType, correlationId: message.correlationId })
-    } catch (error) {
-      return this.#failed(running, error, 'the reply cannot be sent: ')
-    }
-    this.#reply([message.id, bytes])
-    this.#done(running)
-  }
-
-  #failed(running: Running, error: unknown, prefix = ''): void {
-    const { message, pattern } = running
-    const { text, info } = readThrown(error)
-    this.#reply([message.id, null, `${prefix}${text}`, info])
-    this.#done(running)
-    this.#context.logger.error('a handler failed', { error, pattern })
-  }
-
-  /** Declines a request before any handler has seen it, so that the cluster can try another responder. */
-  #reject(token: string, problem: string): void {
-    this.#reply([token, null, problem, { unseen: true }])
-  }
-
-  #reply(item: ReplyItem): void {
-    // If no other request is being handled, there are no replies to batch with this one. So send it early, instead of
-    // waiting until the end of the event-loop turn.
-    if (this.#replies.length === 0) this.#context.scheduleFlush(this.#running.length <= 1)
-    this.#replies.push(item)
-  }
-
   #remove(responder: Responder): void {
-    const at = this.#responders.indexOf(responder)
-    if (at >= 0) this.#responders.splice(at, 1)
-    this.#byTopic.clear()
-  }
-
-  #done({ task, at }: Running): void {
-    this.tasks.end(task)
-    const last = this.#running.pop()!
-    if (at < this.#running.length) {
-      this.#running[at] = last
-      last.at = at
-    }
-    if (this.#running.length > 0 || this.#onDrained.length === 0) return
-    for (const resolve of this.#onDrained.splice(0)) resolve()
+    this.#responders.delete(responder)
+    for (const [listener, each] of this.#byListener) if (each === responder) this.#byListener.delete(listener)
   }
 }
 
 /** Wraps a handler with schema validation. An invalid request fails, and its requester gets the error. */
-function validating(schema: StandardSchema, handler: Handler): Handler {
+function validating(schema: StandardSchema, handler: RequestHandler): RequestHandler {
   const answer = (message: Message) => {
     const { problem } = message as RequestReplyMessage
     if (problem !== undefined) throw problem
@@ -287,9 +192,10 @@ function validating(schema: StandardSchema, handler: Handler): Handler {
   return (message) => (message as RequestReplyMessage).validate(schema)?.then(() => answer(message)) ?? answer(message)
 }
 
-class Responder implements Subscription {
+class Responder implements Subscription, Served {
   readonly pattern: string
-  readonly handler: Handler
+  readonly handler: RequestHandler
+  readonly admission: Admission<OpenRequest>
   readonly outcome = new ClosedPromise()
   readonly #responders: Responders
   /** The number under which the cluster has registered this responder; undefined while it is not registered. */
@@ -299,7 +205,14 @@ class Responder implements Subscription {
   signal: AbortSignal | undefined
   #closing: Promise<void> | undefined
 
-  constructor(pattern: string, handler: Handler, responders: Responders, clock: Clock) {
+  constructor(
+    pattern: string,
+    handler: RequestHandler,
+    concurrency: number | undefined,
+    responders: Responders,
+    clock: Clock,
+  ) {
+    this.admission = new Admission(concurrency)
     this.pattern = pattern
     this.handler = handler
     this.#responders = responders
@@ -328,8 +241,4 @@ class Responder implements Subscription {
     this.resource.end()
     this.outcome.settle(error)
   }
-}
-
-function replyBytes([token, message, error, about]: ReplyItem): number {
-  return rowBytes(message, token, error) + rowBytes(undefined, about?.name)
 }

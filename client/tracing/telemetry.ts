@@ -29,8 +29,8 @@ export interface TracedMessage {
   readonly raw: Uint8Array
 }
 
-/** The kind of call that sends a message: `publish` to a topic, `send` to one queue, or `request` to a responder. */
-export type SendOperation = 'publish' | 'send' | 'request'
+/** The kind of call that sends a message. `send` goes to one queue, and `request` covers streams and `requestAll`. */
+export type SendOperation = 'publish' | 'send' | 'request' | 'broadcast'
 /** How a message was settled. */
 export type SettleOperation = 'ack' | 'nack' | 'reject'
 
@@ -62,7 +62,7 @@ export interface Telemetry {
   activeTrace?(from: Trace | undefined): Trace | undefined
   /** The trace that a message carries, for code that gets the message without a handler. */
   traceOf?(message: TracedMessage): Trace | undefined
-  /** Called before a handler gets the message. `queue` is undefined for requests and for private queues. */
+  /** Called before a handler gets the message. `queue` is undefined for requests, broadcasts and private queues. */
   process(message: TracedMessage, queue: string | undefined): Processing
   /** Called when a message is settled. `settled` is undefined if no caller awaits the confirmation. */
   settle(operation: SettleOperation, message: TracedMessage, settled: Promise<void> | undefined): void

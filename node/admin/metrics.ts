@@ -22,6 +22,7 @@ import { LoopStall } from './loop-stall.ts'
 import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process-metrics.ts'
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addFailingScripts, addRedisUsage } from './redis-metrics.ts'
+import { addRequests } from './request-metrics.ts'
 import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { BroadcastMetrics, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
@@ -130,6 +131,7 @@ export class NodeMetrics {
     addTraffic(scrape, traffic)
     if (snapshot.bucket !== undefined) addBucket(scrape, snapshot.bucket)
     if (snapshot.broadcasts !== undefined) addBroadcasts(scrape, snapshot.broadcasts)
+    if (snapshot.requests !== undefined) addRequests(scrape, await snapshot.requests())
     if (snapshot.memory !== undefined) addMemory(scrape, snapshot.memory)
     addGauge(scrape, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
     addGauge(scrape, 'meshmq_connections', 'Client connections on this node', connections)

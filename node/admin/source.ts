@@ -11,6 +11,7 @@ import type { BullmqQueue } from '../../wire/model/management/bullmq.ts'
 import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { FailingScript } from '../../wire/model/management/problems.ts'
+import type { RequestMetrics } from '../../wire/model/management/request-counts.ts'
 import type { QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
 import type { Totals } from '../machine/index.ts'
@@ -335,6 +336,7 @@ export interface MetricsSnapshot {
   readonly memory?: MemoryStatus
   readonly traffic: TrafficMetrics
   readonly broadcasts?: BroadcastMetrics
+  readonly requests?: () => Promise<RequestMetrics>
   /** Undefined if the cluster has no bucket. */
   readonly bucket?: BucketMetrics | undefined
   readonly connections: number

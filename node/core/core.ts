@@ -12,6 +12,7 @@ import { allMembers, type GroupId } from '../../raft/index.ts'
 import { isError } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
+import type { SortedPaging } from '../../wire/frames/queries.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { Endpoint } from '../../wire/model/endpoint.ts'
 import { Access } from '../auth/access.ts'
@@ -41,6 +42,7 @@ import { Replica } from '../replica/replica.ts'
 import { Broadcasts } from '../requests/broadcast/broadcasts.ts'
 import { ClientBroadcasts } from '../requests/broadcast/client-broadcasts.ts'
 import { Requests } from '../requests/requests.ts'
+import { listServices } from '../requests/services.ts'
 import { Backfiller } from '../streams/backfiller.ts'
 import { Cleaner } from '../streams/cleaning/cleaner.ts'
 import { erasedTopics } from '../streams/cleaning/erased-topics.ts'
@@ -78,6 +80,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly replacer: MemberReplacer
   readonly gateway: Gateway
   readonly requests: Requests
+  readonly services = {
+    responders: (pattern: string) => this.requests.responders(pattern),
+    page: (query: SortedPaging) => listServices(query, this.replica.machine, this.members, this.#options.clock),
+  }
   readonly broadcasts: Broadcasts
   readonly readiness: Readiness
   readonly report: StatusReporter
@@ -427,6 +433,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock,
       replica: this.replica,
       gateway: this.gateway,
+      requestStats: this.requests.stats,
       client: this.checkpointing.client,
       isConnected: (peer) => mesh.connected(peer),
       describeProcess: this.#options.describeProcess,
@@ -463,6 +470,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       gateway: this.gateway,
       mesh: this.mesh,
       broadcasts: this.broadcasts,
+      requests: this.requests,
       space: this.space,
       memory: this.memory,
       checkpointing: this.checkpointing,

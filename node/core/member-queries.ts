@@ -6,6 +6,7 @@ import { featureVersions } from '../../wire/features.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import type { NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
+import type { MemberRequests } from '../../wire/model/management/services.ts'
 import { describeIdentity } from '../auth/identity.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { FetchClient } from '../checkpointing/fetch-client.ts'
@@ -17,6 +18,7 @@ import type { Members } from '../gateway/queries/listings.ts'
 import { FOLLOWED } from '../gateway/queries/use.ts'
 import type { MemberAnswers, MemberQuery } from '../peers/member-query.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { RequestStats } from '../requests/request-stats.ts'
 
 /** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
@@ -30,6 +32,7 @@ export interface MemberQueriesOptions {
   readonly clock: Clock
   readonly replica: Pick<Replica, 'machine' | 'membership'>
   readonly gateway: Pick<Gateway, 'session' | 'allSessions' | 'closeConnection' | 'reads'>
+  readonly requestStats: Pick<RequestStats, 'recent'>
   readonly client: Pick<FetchClient, 'request'>
   readonly isConnected: (peer: string) => boolean
   readonly describeProcess: (() => NodeResources['process']) | undefined
@@ -87,6 +90,14 @@ export class MemberQueries implements Members {
     const silent = nodes.find((node, i) => answers[i] === undefined && alive.includes(node))
     if (silent === undefined || streams[0] === undefined) return undefined
     return { stream: streams[0], use: `the node ${silent} does not answer, and may have a reader of it` }
+  }
+
+  async requests(text: string): Promise<Map<string, MemberRequests | undefined>> {
+    const { own, replica } = this.#options
+    const mayAsk = (node: string) => node === own || replica.machine.version >= featureVersions.requestFeedback
+    const ask = async (node: string) =>
+      [node, mayAsk(node) ? await this.#ask(node, { kind: 'requests', text }) : undefined] as const
+    return new Map(await Promise.all(this.#members.map(ask)))
   }
 
   /** Resolves with undefined if the member does not answer. */
@@ -155,6 +166,8 @@ export class MemberQueries implements Members {
       }
       case 'followed':
         return query.streams.filter((stream) => gateway.reads.streams.followers.has(stream))
+      case 'requests':
+        return await this.#options.requestStats.recent(query.text)
       case 'redisClients':
         return this.#listRedisClients?.(query.user) ?? ''
       case 'scriptDigest':

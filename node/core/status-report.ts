@@ -64,6 +64,7 @@ export interface StatusReporterOptions {
   readonly gateway: Gateway
   readonly mesh: Mesh
   readonly broadcasts: { readonly metrics: NonNullable<MetricsSnapshot['broadcasts']> }
+  readonly requests: { metrics(): ReturnType<NonNullable<MetricsSnapshot['requests']>> }
   readonly space: FreeSpace
   readonly memory: Pick<AlarmReporter, 'status' | 'warnings'>
   readonly checkpointing: Checkpointing
@@ -343,6 +344,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       memory: this.#options.memory.status(),
       traffic: trafficMetrics(gateway),
       broadcasts: this.#options.broadcasts.metrics,
+      requests: () => this.#options.requests.metrics(),
       bucket: this.#options.bucket.metrics(),
       connections: gateway.connections,
       adapters: this.#options.adapters(),

@@ -6,14 +6,15 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
-import { decodeRowFrame, isRows } from '../../wire/frames/rows.ts'
 import {
-  decodeSessionFrame,
-  type Leave,
+  type FeedbackItem,
+  type NoReply,
   type ReplyItem,
   type RequestItem,
   readErrorDetails,
-} from '../../wire/frames/session.ts'
+} from '../../wire/frames/requests.ts'
+import { decodeRowFrame, isRows } from '../../wire/frames/rows.ts'
+import { decodeSessionFrame, type Leave } from '../../wire/frames/session.ts'
 import { isCount } from '../../wire/guards.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
@@ -30,7 +31,7 @@ export function readLeave(frame: Uint8Array): Leave {
   return { ends: (leave as Partial<Leave>).ends === true }
 }
 
-export function readRequests(frame: Uint8Array): RequestItem[] {
+export function readRequests(frame: Uint8Array): (RequestItem | FeedbackItem)[] {
   const rows = readRows(frame)
   for (const row of rows) {
     // A client in another language may send its largest integer to mean no timeout. That is decoded as a bigint.
@@ -39,23 +40,30 @@ export function readRequests(frame: Uint8Array): RequestItem[] {
     const isRequest =
       isCount(request) && typeof topic === 'string' && typeof timeoutMs === 'number' && message instanceof Uint8Array
     if (!isRequest) throw new MeshError('Protocol', 'a request must have a number, a topic, a timeout and a message')
+    // A column that a client of another release fills with anything else counts as absent.
+    for (let i = 4; i < row.length; i++) if (!isCount(row[i])) row[i] = 0
   }
   return rows as unknown as RequestItem[]
 }
 
 /** Throws MeshError `Protocol` if the frame is malformed. */
 export function readReplies(frame: Uint8Array): ReplyItem[] {
-  return readRows(frame).map(([token, message, error, about]) => {
+  return readRows(frame).map(([token, message, error, about]): ReplyItem => {
     if (typeof token !== 'string' || token.length > TOKEN_CHARS_MAX) {
       throw new MeshError('Protocol', 'a reply does not have the token of a request')
     }
-    if (message instanceof Uint8Array) return [token, message]
+    if (message instanceof Uint8Array) return error === true ? [token, message, true] : [token, message]
     const isError = message === null && (error === undefined || error === null || typeof error === 'string')
     if (!isError) throw new MeshError('Protocol', 'a reply must have a message or the text of an error')
     const text = truncate(error ?? '', ERROR_CHARS_MAX)
     if (about === undefined) return [token, null, text]
-    const isUnseen = (about as { unseen?: unknown } | null)?.unseen === true
-    return [token, null, text, { ...readErrorDetails(about), ...(isUnseen ? { unseen: true } : {}) }]
+    const { unseen, busy, lost } = (about ?? {}) as NoReply
+    const noReply = {
+      ...(unseen === true && { unseen }),
+      ...(busy === true && { busy }),
+      ...(lost === true && { lost }),
+    }
+    return [token, null, text, { ...readErrorDetails(about), ...noReply }]
   })
 }
 

@@ -19,10 +19,11 @@ const hello = z.object({
   name: z.string().max(limits.nameBytesMax).optional(),
   session: z.int().nonnegative().optional(),
   connection: z.int().nonnegative(),
+  release: z.string().optional(),
 })
 
 /** The validated fields of a client's first frame (the hello), without the credentials. */
-export type CheckedHello = Omit<Hello, keyof Credentials | 'release'>
+export type CheckedHello = Omit<Hello, keyof Credentials | 'release'> & Partial<Pick<Hello, 'release'>>
 
 /** A client's first frame (the hello), of which only the versions are validated so far. */
 export interface UncheckedHello {

@@ -160,7 +160,7 @@ function readMemberQuery(value: unknown): MemberQuery {
   if (kind === 'resources') return { kind }
   if (kind === 'describe') return { kind, sessions: list(sessions).map(count) }
   if (kind === 'followed') return { kind, streams: list(streams).map(count) }
-  if (kind === 'search' && typeof text === 'string') return { kind, text }
+  if ((kind === 'search' || kind === 'requests') && typeof text === 'string') return { kind, text }
   if (kind === 'redisClients' && (user === null || typeof user === 'string')) return { kind, user }
   if (kind === 'scriptDigest' && typeof clusterId === 'string') return { kind, clusterId, index: count(index) }
   if (kind === 'close') return { kind, session: count(session), epoch: count(epoch) }

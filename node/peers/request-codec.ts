@@ -3,12 +3,22 @@
  * MessagePack array.
  */
 import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
+import { type ErrorDetails, type Feedback, readErrorDetails, readFeedback } from '../../wire/frames/requests.ts'
 import { encodeRows, isRows } from '../../wire/frames/rows.ts'
-import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
 import { readValue } from '../../wire/values/value-reader.ts'
 
+/** The fields of a request that a node of 0.7.0 does not send. They are then 0 or empty. */
+interface RequestTerms {
+  /** The listener that was picked. */
+  readonly listener: number
+  /** Who has sent the request, as JSON. */
+  readonly caller: string
+  /** Above 0 if the reply is streamed. */
+  readonly windowBytes: number
+}
+
 /** A request on its way to a responder's node. */
-export interface PeerRequest {
+export interface PeerRequest extends RequestTerms {
   readonly requester: number
   readonly request: number
   /** An unpredictable number that the reply must repeat. A reply with another nonce is ignored. */
@@ -23,6 +33,8 @@ export interface PeerRequest {
   readonly origin: string
   readonly topic: string
   readonly message: Uint8Array
+  /** The time until the requester gives up, or 0 if that is unknown. It is relative, since clocks may differ. */
+  readonly leftMs: number
 }
 
 export interface PeerReply {
@@ -37,6 +49,10 @@ export interface PeerReply {
   readonly thrown?: ErrorDetails
   /** True if the request failed before any responder received it, so it can safely be sent to another responder. */
   readonly unseen?: boolean
+  /** With `unseen`: the responder has declined the request, because it could not answer in time. */
+  readonly busy?: boolean
+  /** True if the message is a part of a stream, which does not end the request. */
+  readonly isPart?: boolean
   /**
    * True if this reply was forwarded because the requester's session has moved to another node. The forwarding node has
    * already matched the reply to its request, so the receiver delivers it without a check.
@@ -49,26 +65,43 @@ export interface PeerReply {
   readonly epoch?: number
 }
 
+/**
+ * Hands over a pending request, because the requester's session has moved to the node that receives this note. That
+ * node waits for the reply from now on.
+ */
+export interface WaitsNote extends RequestTerms {
+  readonly type: 'waits'
+  readonly requester: number
+  readonly request: number
+  readonly nonce: number
+  readonly topic: string
+  /** The request's message, for retries. Null if the request will not be sent again. */
+  readonly message: Uint8Array | null
+  readonly remainingMs: number
+  readonly attempts: number
+  readonly responder: number
+  /** The node that the chosen responder is or was attached to; '' while no responder is chosen. */
+  readonly node: string
+  /** The node that has sent the request to its responder, and whose id is in the token. Empty for the sender. */
+  readonly origin: string
+  /** True if the request may go to no other listener than `listener`. */
+  readonly isAddressed: boolean
+}
+
+/** A requester's feedback on its way to the responder. Since machine version 10. */
+export interface FeedbackNote {
+  readonly type: 'feedback'
+  readonly responder: number
+  /** The epoch of the responder's attachment, as in a request. */
+  readonly epoch: number
+  readonly token: string
+  readonly feedback: Feedback
+}
+
 /** A notification between nodes. Notes stay in order with requests and replies. */
 export type PeerNote =
-  /**
-   * Hands over a pending request, because the requester's session has moved to the node that receives this note. That
-   * node waits for the reply from now on.
-   */
-  | {
-      readonly type: 'waits'
-      readonly requester: number
-      readonly request: number
-      readonly nonce: number
-      readonly topic: string
-      /** The request's message, for retries. Null if the request will not be sent again. */
-      readonly message: Uint8Array | null
-      readonly remainingMs: number
-      readonly attempts: number
-      readonly responder: number
-      /** The node that the chosen responder is or was attached to; '' while no responder is chosen. */
-      readonly node: string
-    }
+  | WaitsNote
+  | FeedbackNote
   /** The sender is about to stop, and asks to be sent no more requests (stage 1) or no more replies (stage 2). */
   | { readonly type: 'parting'; readonly stage: HandoverStage }
   /**
@@ -83,13 +116,27 @@ export type HandoverStage = 1 | 2
 
 export function encodeRequests(requests: readonly PeerRequest[]): Uint8Array {
   return encodeRows(
-    requests.map((r) => [r.requester, r.request, r.nonce, r.responder, r.topic, r.message, r.epoch, r.origin]),
+    requests.map((r) => [
+      r.requester,
+      r.request,
+      r.nonce,
+      r.responder,
+      r.topic,
+      r.message,
+      r.epoch,
+      r.origin,
+      r.leftMs,
+      r.listener,
+      r.caller,
+      r.windowBytes,
+    ]),
   )
 }
 
 /** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeRequests(payload: Uint8Array): PeerRequest[] {
-  return rows(payload).map(([requester, request, nonce, responder, topic, message, epoch, origin]) => {
+  return rows(payload).map((row) => {
+    const [requester, request, nonce, responder, topic, message, epoch, origin] = row
     if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
     return {
       requester: count(requester),
@@ -100,65 +147,75 @@ export function decodeRequests(payload: Uint8Array): PeerRequest[] {
       message,
       epoch: count(epoch),
       origin: text(origin),
+      leftMs: count(row[8] ?? 0),
+      listener: count(row[9] ?? 0),
+      caller: text(row[10] ?? ''),
+      windowBytes: count(row[11] ?? 0),
     }
   })
 }
 
 export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
   return encodeRows(
-    replies.map((r) => [
-      r.requester,
-      r.request,
-      r.nonce,
-      r.message,
-      r.code ?? null,
-      r.error ?? null,
-      !!r.unseen,
-      !!r.checked,
-      r.epoch ?? 0,
-      // The details of the handler's error are an optional last field.
-      ...(r.thrown === undefined ? [] : [r.thrown]),
-    ]),
+    replies.map((r) => {
+      const { code = null, error = null, epoch = 0, thrown } = r
+      const row: unknown[] = [r.requester, r.request, r.nonce, r.message, code, error, !!r.unseen, !!r.checked, epoch]
+      if (thrown !== undefined || r.busy || r.isPart) row.push(thrown ?? null, !!r.busy, !!r.isPart)
+      return row
+    }),
   )
 }
 
 /** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeReplies(payload: Uint8Array): PeerReply[] {
-  return rows(payload).map(([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown]) => ({
-    requester: count(requester),
-    request: count(request),
-    nonce: count(nonce),
-    message: message instanceof Uint8Array ? message : null,
-    code: isErrorCode(code) ? code : undefined,
-    error: typeof error === 'string' ? error : undefined,
-    unseen: unseen === true,
-    checked: checked === true,
-    epoch: count(epoch) === 0 ? undefined : count(epoch),
-    thrown: thrown === undefined ? undefined : readErrorDetails(thrown),
-  }))
+  return rows(payload).map(
+    ([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown, busy, isPart]) => ({
+      requester: count(requester),
+      request: count(request),
+      nonce: count(nonce),
+      message: message instanceof Uint8Array ? message : null,
+      code: isErrorCode(code) ? code : undefined,
+      error: typeof error === 'string' ? error : undefined,
+      unseen: unseen === true,
+      checked: checked === true,
+      epoch: count(epoch) === 0 ? undefined : count(epoch),
+      thrown: thrown === undefined || thrown === null ? undefined : readErrorDetails(thrown),
+      busy: busy === true,
+      isPart: isPart === true,
+    }),
+  )
 }
 
 export function encodeNotes(notes: readonly PeerNote[]): Uint8Array {
-  return encodeRows(
-    notes.map((note) =>
-      note.type === 'waits'
-        ? [
-            note.type,
-            note.requester,
-            note.request,
-            note.nonce,
-            note.topic,
-            note.message,
-            Math.ceil(note.remainingMs),
-            note.attempts,
-            note.responder,
-            note.node,
-          ]
-        : note.type === 'disk'
-          ? [note.type, note.isFull]
-          : [note.type, note.stage],
-    ),
-  )
+  return encodeRows(notes.map(rowOf))
+}
+
+function rowOf(note: PeerNote): unknown[] {
+  switch (note.type) {
+    case 'waits': {
+      const { type, requester, request, nonce, topic, message, remainingMs, attempts, responder, node } = note
+      const terms = [note.origin, note.isAddressed, note.listener, note.caller, note.windowBytes]
+      return [
+        type,
+        requester,
+        request,
+        nonce,
+        topic,
+        message,
+        Math.ceil(remainingMs),
+        attempts,
+        responder,
+        node,
+        ...terms,
+      ]
+    }
+    case 'feedback':
+      return [note.type, note.responder, note.epoch, note.token, ...note.feedback]
+    case 'disk':
+      return [note.type, note.isFull]
+    default:
+      return [note.type, note.stage]
+  }
 }
 
 /** Throws RangeError or a MessagePack error if the payload is malformed. */
@@ -171,8 +228,19 @@ export function decodeNotes(payload: Uint8Array): PeerNote[] {
       return { type, stage }
     }
     if (type === 'disk') return { type, isFull: row[1] === true }
+    if (type === 'feedback') {
+      const [, responder, epoch, token, ...feedback] = row
+      return {
+        type,
+        responder: count(responder),
+        epoch: count(epoch),
+        token: text(token),
+        feedback: readFeedback(feedback),
+      }
+    }
     if (type !== 'waits') throw new RangeError('a note of unknown type')
-    const [, requester, request, nonce, topic, message, remainingMs, attempts, responder, node] = row
+    const [, requester, request, nonce, topic, message, remainingMs, attempts, responder, node, ...terms] = row
+    const [origin = '', isAddressed, listener = 0, caller = '', windowBytes = 0] = terms
     return {
       type,
       requester: count(requester),
@@ -184,6 +252,11 @@ export function decodeNotes(payload: Uint8Array): PeerNote[] {
       attempts: count(attempts),
       responder: count(responder),
       node: text(node),
+      origin: text(origin),
+      isAddressed: isAddressed === true,
+      listener: count(listener),
+      caller: text(caller),
+      windowBytes: count(windowBytes),
     }
   })
 }

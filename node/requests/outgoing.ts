@@ -7,7 +7,7 @@
 import { queueFlush } from '../../client/ws/flush-queue.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import type { Mesh } from '../peers/mesh.ts'
-import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
+import type { FeedbackNote, PeerReply, PeerRequest, WaitsNote } from '../peers/request-codec.ts'
 import type { ShutdownHandover } from './shutdown-handover.ts'
 
 /** Handles the requests and replies that could not be sent. The class `Requests` implements it. */
@@ -18,7 +18,7 @@ export interface UnsentHandler {
 }
 
 export interface OutgoingOptions {
-  readonly mesh: Pick<Mesh, 'sendReplies' | 'sendRequests'>
+  readonly mesh: Pick<Mesh, 'sendNotes' | 'sendReplies' | 'sendRequests'>
   readonly handover: ShutdownHandover
   readonly unsent: UnsentHandler
 }
@@ -27,6 +27,7 @@ export class Outgoing {
   readonly #options: OutgoingOptions
   #requests = new Map<string, PeerRequest[]>()
   #replies = new Map<string, PeerReply[]>()
+  readonly #feedback = new Map<string, FeedbackNote[]>()
   #scheduled = false
 
   constructor(options: OutgoingOptions) {
@@ -41,10 +42,24 @@ export class Outgoing {
     this.#gather(this.#replies, node, reply)
   }
 
+  /** Feedback that cannot be sent is dropped. Credit is repeated, and a responder knows the deadline of a request. */
+  feedback(node: string, note: FeedbackNote): void {
+    this.#gather(this.#feedback, node, note)
+  }
+
   flush(): void {
     this.#scheduled = false
     if (this.#requests.size > 0) this.#sendRequests()
     if (this.#replies.size > 0) this.#sendReplies()
+    if (this.#feedback.size > 0) this.#sendFeedback()
+  }
+
+  #sendFeedback(): void {
+    for (const [node, all] of this.#feedback) {
+      for (const rows of splitIntoFrames(all, ({ token }) => rowBytes(null, token)))
+        this.#options.mesh.sendNotes(node, rows)
+    }
+    this.#feedback.clear()
   }
 
   #sendRequests(): void {
@@ -80,10 +95,10 @@ export class Outgoing {
   }
 }
 
-export function requestBytes(request: { readonly topic: string; readonly message: Uint8Array | null }): number {
-  return rowBytes(request.message, request.topic)
+export function requestBytes({ message, topic, caller }: PeerRequest | WaitsNote): number {
+  return rowBytes(message, topic, caller)
 }
 
 function replyBytes({ message, error, thrown }: PeerReply): number {
-  return rowBytes(message, error, thrown?.name)
+  return rowBytes(message ?? thrown?.data, error, thrown?.name)
 }

@@ -14,12 +14,27 @@
  * The requester gets NoResponders only after a ReadIndex barrier and a second lookup, since the replica may be behind.
  * If a responder has just disconnected or temporarily rejects the request, the request is retried for a short while
  * (retry-queue.ts). The requester also gets an error when its responder does not come back (absent-sessions.ts).
+ *
+ * A requester's feedback follows its request to the responder: a cancellation, or the credit of a streamed reply. The
+ * two clients recover lost parts of a stream themselves, so a node may drop parts and credit.
  */
 import type { Clock } from '../../raft/index.ts'
 import type { ErrorCode } from '../../wire/errors.ts'
-import type { ReplyItem, RequestedItem, RequestItem } from '../../wire/frames/session.ts'
+import {
+  Ending,
+  type Feedback,
+  type FeedbackItem,
+  isAnswer,
+  type ReplyItem,
+  type RequestedItem,
+  type RequestItem,
+  readFeedback,
+  STREAM_SILENCE_MS,
+} from '../../wire/frames/requests.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
+import { Outcome, type RequestMetrics } from '../../wire/model/management/request-counts.ts'
+import type { ListenerRow } from '../../wire/model/management/services.ts'
 import { topicProblem } from '../../wire/model/names.ts'
 import { missingPermission } from '../../wire/model/permissions/refusals.ts'
 import { every } from '../base/clock.ts'
@@ -28,13 +43,16 @@ import type { Gateway } from '../gateway/gateway.ts'
 import { type Attachment, type Effect, entryIndexOf } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { RequestInbox } from '../peers/ports.ts'
-import type { PeerNote, PeerReply, PeerRequest } from '../peers/request-codec.ts'
+import type { PeerNote, PeerReply, PeerRequest, WaitsNote } from '../peers/request-codec.ts'
 import type { SessionWatcher } from '../replica/ports.ts'
 import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
 import { MissingPeers } from './missing-peers.ts'
 import { Outgoing, requestBytes, type UnsentHandler } from './outgoing.ts'
-import { ParkedReplies } from './parked-replies.ts'
+import { PARKED_BYTES_MAX, ParkedReplies } from './parked-replies.ts'
+import { RequestStats } from './request-stats.ts'
+import { writeToken } from './request-token.ts'
+import { listResponders } from './responder-list.ts'
 import { ResponderPicker } from './responder-picker.ts'
 import { type ReplySender, Responders } from './responders.ts'
 import { RetryQueue } from './retry-queue.ts'
@@ -57,6 +75,17 @@ const RESPONDER_WAIT_SHARE = 0.8
  * in peer timeouts.
  */
 const BETWEEN_NODES_TIMEOUTS = 10
+/** How long after a requester has arrived its previous node may still hand its requests over, in peer timeouts. */
+const HANDOVER_TIMEOUTS = 2
+/** A request fails with `Overloaded` once this many responders have declined it. */
+const DECLINES_MAX = 2
+
+const outcomeOfEnding: Readonly<Record<Ending, Outcome>> = {
+  [Ending.aborted]: Outcome.cancelled,
+  [Ending.timedOut]: Outcome.timeout,
+  [Ending.completed]: Outcome.answered,
+  [Ending.failed]: Outcome.failed,
+}
 
 /**
  * A reply that cannot be forwarded yet. `untilMs` is its deadline on this node's clock, which retries do not extend.
@@ -78,6 +107,7 @@ export interface RequestsOptions {
 }
 
 export class Requests implements RequestHandler, RequestInbox, SessionWatcher, ReplySender, UnsentHandler {
+  readonly stats: RequestStats
   readonly #options: RequestsOptions
   readonly #betweenNodesMs: number
   readonly #waiting = new WaitingRequests()
@@ -92,6 +122,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    * the session's previous node has handed over the request.
    */
   readonly #arrivedMs = new Map<number, number>()
+  /** Since when each requester with pending requests has been detached. */
+  #detachedMs = new Map<number, number>()
   readonly #responders: Responders
   readonly #out: Outgoing
   readonly #endSweeps: () => void
@@ -106,7 +138,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#parked = new ParkedReplies(clock)
     this.#handover = new ShutdownHandover({ clock, peerTimeoutMs, mesh })
     this.#out = new Outgoing({ mesh, handover: this.#handover, unsent: this })
-    this.#picker = new ResponderPicker(machine, this.#handover)
+    this.stats = new RequestStats(clock)
+    this.#picker = new ResponderPicker(node, machine, this.#handover, this.stats)
     this.#responders = new Responders({
       node,
       machine,
@@ -132,7 +165,22 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   #sweep(nowMs: number): void {
-    this.#waiting.sweep(nowMs, (requester) => this.#isOver(requester))
+    const detachedMs = this.#detachedMs
+    this.#detachedMs = new Map()
+    const isGone = (requester: number) => {
+      if (this.#options.replica.machine.sessions.get(requester)?.attachment !== undefined) return false
+      const sinceMs = detachedMs.get(requester) ?? nowMs
+      this.#detachedMs.set(requester, sinceMs)
+      return this.#isOver(requester) || nowMs - sinceMs >= this.#betweenNodesMs
+    }
+    this.#waiting.sweep(isGone, (requester, request, { windowBytes, heardMs, expiresMs }, hasGone) => {
+      if (windowBytes === 0 && expiresMs <= nowMs) this.#feedback(requester, request, [Ending.timedOut])
+      else if (hasGone || (windowBytes > 0 && nowMs - heardMs >= STREAM_SILENCE_MS)) {
+        this.#feedback(requester, request, [Ending.aborted])
+        if (!this.#isOver(requester)) this.#lost(requester, request, 'the requester was away for too long')
+      }
+    })
+    if (this.stats.sweep(nowMs)) this.#picker.forgetRotations()
     for (const [session, atMs] of this.#arrivedMs)
       if (nowMs - atMs >= this.#betweenNodesMs) this.#arrivedMs.delete(session)
   }
@@ -161,14 +209,14 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     await this.#handover.repeat(all)
   }
 
-  ask(session: ClientSession, items: readonly RequestItem[]): void {
+  ask(session: ClientSession, items: readonly (RequestItem | FeedbackItem)[]): void {
     const requester = session.attachment.session
     const nowMs = this.#options.clock.now()
-    for (const item of items) {
+    for (const row of items) {
+      const item = row as RequestItem
       const [request, topic, timeoutMs, message] = item
-      // A client cancels a request by sending the request's number again, with an empty topic and a timeout of 0.
       if (timeoutMs === 0 && topic === '') {
-        this.#waiting.delete(requester, request)
+        this.#feedback(requester, request, readFeedback(row.slice(4)))
         continue
       }
       const problem = this.#problem(session, item)
@@ -176,13 +224,54 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         session.replied([request, null, ...problem])
         continue
       }
-      const expiresMs = nowMs + Math.min(timeoutMs, REQUEST_MS_MAX)
-      const waiting = new Waiting(topic, message, expiresMs)
+      const waiting = new Waiting(topic, message, nowMs + Math.min(timeoutMs, REQUEST_MS_MAX))
+      waiting.caller = session.caller
+      if (item.length > 4) {
+        const [, , , , windowBytes = 0, listener = 0] = item
+        Object.assign(waiting, { windowBytes, listener, isAddressed: listener > 0, heardMs: nowMs })
+      }
       if (!this.#waiting.add(requester, request, waiting)) {
         session.replied([request, null, 'Overloaded', 'too many requests are waiting for replies'])
       } else if (!this.#tryResponder(requester, request, waiting, nowMs))
         this.#pickAfterBarrier(requester, request, waiting)
     }
+  }
+
+  /** Passes a requester's feedback on to the responder. Any feedback but credit ends the request. */
+  #feedback(requester: number, request: number, feedback: Feedback): void {
+    const waiting = this.#waiting.get(requester, request)
+    if (waiting === undefined) return this.#feedbackForUnknown(requester, request, feedback)
+    const { responder, nonce, origin } = waiting
+    if (responder !== 0) {
+      const token = writeToken({ node: origin, requester, request, nonce })
+      this.#responders.relay({ type: 'feedback', responder, epoch: 0, token, feedback })
+    }
+    const nowMs = this.#options.clock.now()
+    const [ending] = feedback
+    if (ending === 0) waiting.heardMs = nowMs
+    else {
+      waiting.end(outcomeOfEnding[ending], nowMs)
+      this.#waiting.delete(requester, request)
+    }
+  }
+
+  /** The request has ended, or was lost with the requester's previous node, or that node is still handing it over. */
+  #feedbackForUnknown(requester: number, request: number, feedback: Feedback): void {
+    const { clock, gateway, peerTimeoutMs } = this.#options
+    const expiresMs = (this.#arrivedMs.get(requester) ?? Number.NEGATIVE_INFINITY) + HANDOVER_TIMEOUTS * peerTimeoutMs
+    const arrive = () => this.#feedback(requester, request, feedback)
+    if (expiresMs > clock.now()) this.#parked.hold(requester, { bytes: 0, expiresMs, arrive, expire: () => {} })
+    else if (feedback[0] === 0)
+      gateway.session(requester)?.replied([request, null, 'Connection', 'the stream was lost'])
+  }
+
+  responders(pattern: string): Promise<ListenerRow[]> {
+    const { replica, clock } = this.#options
+    return listResponders(pattern, replica.machine, clock, (session) => this.#absent.isExpected(session))
+  }
+
+  metrics(): Promise<RequestMetrics> {
+    return this.stats.metrics(this.#options.replica.machine.sessions.allListeners(), this.#options.node)
   }
 
   answer(items: readonly ReplyItem[]): void {
@@ -210,9 +299,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const requesters = new Set<number>()
     for (const note of notes) {
       if (note.type === 'waits') {
-        this.#takeOver(note)
+        this.#takeOver(from, note)
         requesters.add(note.requester)
-      } else if (note.type !== 'disk') this.#handover.receive(from, note, () => this.#out.flush())
+      } else if (note.type === 'feedback') this.#responders.relay(note)
+      else if (note.type !== 'disk') this.#handover.receive(from, note, () => this.#out.flush())
     }
     for (const requester of requesters) this.#tookOver(requester)
   }
@@ -293,7 +383,11 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   #lost(requester: number, request: number, problem: string): void {
-    this.#finish({ requester, request, nonce: 0, message: null, code: 'Connection', error: problem })
+    const waiting = this.#waiting.get(requester, request)
+    waiting?.end(Outcome.lost, this.#options.clock.now())
+    // The handler may still be running, and its client may come back.
+    if (waiting !== undefined) this.#feedback(requester, request, [Ending.aborted])
+    this.#deliver({ requester, request, nonce: 0, message: null, code: 'Connection', error: problem })
   }
 
   /**
@@ -328,13 +422,29 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Returns false when no responder is available. */
   #tryResponder(requester: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
     const { generateNonce, node } = this.#options
-    const { message, topic } = waiting
+    const { message, topic, caller, windowBytes } = waiting
     if (message === undefined) return false
     const nonce = generateNonce()
-    const to = this.#picker.pick(waiting, nonce, nowMs)
-    if (to === undefined) return false
+    const picked = this.#picker.pick(waiting, nonce, nowMs)
+    if (picked === undefined) return false
+    const { to, record } = picked
     waiting.sentTo(to, nonce)
-    const sent = { requester, request, nonce, responder: to.session, epoch: to.epoch, origin: '', topic, message }
+    waiting.origin = node
+    waiting.begin(record, nowMs)
+    const sent: PeerRequest = {
+      requester,
+      request,
+      nonce,
+      responder: to.session,
+      epoch: to.epoch,
+      origin: '',
+      topic,
+      message,
+      leftMs: Math.max(1, Math.round(waiting.expiresMs - nowMs)),
+      listener: record.listener,
+      caller,
+      windowBytes,
+    }
     if (to.node === node) this.#responders.deliver(node, sent)
     else this.#out.request(to.node, sent)
     return true
@@ -347,7 +457,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       () => {
         if (this.#waiting.get(requester, request) !== waiting || this.#tryResponder(requester, request, waiting)) return
         if (this.#mayWait(waiting)) return this.#retries.hold(requester, request, waiting)
-        const error = `nobody responds to '${waiting.topic}'`
+        const error = waiting.isAddressed ? 'the responder is gone' : `nobody responds to '${waiting.topic}'`
+        this.stats.withoutResponder++
         this.#finish({ requester, request, nonce: 0, message: null, code: 'NoResponders', error })
       },
       // Without a quorum it is unknown whether another responder exists. If none is known, the request times out.
@@ -365,8 +476,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (waiting.message === undefined || nowMs >= waiting.retryUntilMs) return false
     // Wait if the topic has attached responders. They are unavailable only for now: they have just rejected the
     // request, or their node is about to stop.
-    if (machine.sessions.listeners(waiting.topic).length > 0) return true
-    return machine.sessions.detachedListeners(waiting.topic).some((session) => this.#absent.isExpected(session))
+    const fits = ({ listener }: { readonly listener: number }) => !waiting.isAddressed || listener === waiting.listener
+    if (machine.sessions.listeners(waiting.topic).some(fits)) return true
+    const away = machine.sessions.detachedListeners(waiting.topic)
+    return away.some((each) => fits(each) && this.#absent.isExpected(each.session))
   }
 
   #retryHeld(requester: number, request: number, waiting: Waiting): boolean {
@@ -394,9 +507,30 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     // Ignore a reply with the wrong nonce. It answers an earlier attempt, or comes from a client that never got the
     // request.
     if (reply.nonce !== waiting.nonce) return
-    if (!reply.unseen) return this.#finish(reply)
-    waiting.refused(this.#options.clock.now())
-    this.#pickAfterBarrier(requester, request, waiting)
+    const nowMs = this.#options.clock.now()
+    if (reply.isPart) return this.#passPart(reply, waiting, nowMs)
+    if (!reply.unseen) {
+      waiting.end(outcomeOf(reply), nowMs)
+      return this.#finish(reply)
+    }
+    const record = waiting.release()
+    waiting.refused(nowMs)
+    if (!reply.busy) return this.#pickAfterBarrier(requester, request, waiting)
+    // A responder that declines fast must not attract requests.
+    record?.load.failed()
+    // Neither a barrier nor the retry queue is used here, since both would add work in proportion to the overload.
+    if (++waiting.declines < DECLINES_MAX && this.#tryResponder(requester, request, waiting, nowMs)) return
+    record?.count(Outcome.overloaded)
+    const error = `the responders of '${waiting.topic}' cannot answer in time`
+    this.#finish({ requester, request, nonce: 0, message: null, code: 'Overloaded', error })
+  }
+
+  /** Drops a part that the requester cannot take now. The requester asks for it again when it has caught up. */
+  #passPart({ requester, request, message }: PeerReply, waiting: Waiting, nowMs: number): void {
+    if (waiting.windowBytes === 0 || message === null) return
+    waiting.gotPart(nowMs)
+    const session = this.#options.gateway.session(requester)
+    if (session?.socket.open && !session.isSlow) session.replied([request, message, true])
   }
 
   /**
@@ -424,7 +558,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { requester, request, message, code, error, thrown } = reply
     const session = this.#options.gateway.session(requester)
     if (session?.socket.open) {
-      if (code === undefined) session.replied([request, message])
+      if (message !== null) session.replied([request, message])
       else session.replied(thrown === undefined ? [request, null, code, error] : [request, null, code, error, thrown])
       return
     }
@@ -446,12 +580,14 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Parks a reply until its requester is attached again, its request is handed over, or a missing connection is up. */
   #hold(given: HeldReply): void {
+    // Parts can be sent again, so they leave room for replies that cannot.
+    if (given.isPart && this.#parked.bytes > PARKED_BYTES_MAX / 2) return
     const { message, untilMs = this.#options.clock.now() + this.#betweenNodesMs } = given
     // Copy the message, because a view would keep its whole frame in memory, and only the message's size is counted.
     const isCopied = message === null || given.untilMs !== undefined
     const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
     this.#parked.hold(reply.requester, {
-      bytes: message?.length ?? 0,
+      bytes: (message ?? given.thrown?.data)?.length ?? 0,
       expiresMs: untilMs,
       arrive: ({ node, epoch }) => {
         if (node === this.#options.node) this.#receive(reply)
@@ -464,9 +600,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Hands the session's waiting requests to its new node. Requests that cannot be handed over yet wait here. */
   #handWaiting(to: Attachment): void {
     const nowMs = this.#options.clock.now()
-    const notes: Extract<PeerNote, { type: 'waits' }>[] = []
+    const notes: WaitsNote[] = []
     for (const [request, waiting] of this.#waiting.of(to.session)) {
       const { topic, nonce, responder, node, message = null, expiresMs } = waiting
+      const { origin, isAddressed, listener, caller, windowBytes } = waiting
       const remainingMs = Math.max(0, expiresMs - nowMs)
       notes.push({
         type: 'waits',
@@ -479,6 +616,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         attempts: responder === 0 ? 0 : 1,
         responder,
         node,
+        ...{ origin, isAddressed, listener, caller, windowBytes },
       })
     }
     for (const rows of splitIntoFrames(notes, requestBytes)) {
@@ -487,15 +625,23 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     }
   }
 
-  #takeOver(note: Extract<PeerNote, { type: 'waits' }>): void {
+  #takeOver(from: string, note: WaitsNote): void {
     const { requester, request, nonce, topic, message, remainingMs, attempts, responder, node } = note
-    const waiting = new Waiting(topic, message ?? undefined, this.#options.clock.now() + remainingMs)
-    Object.assign(waiting, { nonce, responder, node })
+    const { isAddressed, listener, caller, windowBytes } = note
+    const nowMs = this.#options.clock.now()
+    const waiting = new Waiting(topic, message ?? undefined, nowMs + remainingMs)
+    Object.assign(waiting, { nonce, responder, node, isAddressed, listener, caller, windowBytes })
+    waiting.origin = note.origin || from
+    waiting.heardMs = nowMs
     if (!this.#waiting.add(requester, request, waiting)) {
       const error = 'the requester has moved to a node where too many requests are waiting already'
       this.#finish({ requester, request, nonce, message: null, code: 'Connection', error })
     } else if (attempts === 0) this.#pickAfterBarrier(requester, request, waiting)
-    else this.#watch(responder)
+    else {
+      const record = this.#picker.recordOf(topic, listener, nowMs)
+      if (record !== undefined) waiting.begin(record, nowMs)
+      this.#watch(responder)
+    }
   }
 
   /** Handles a request that could not be sent to its responder's node: the requester's node picks another responder. */
@@ -511,4 +657,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#hold(reply)
     if (at?.node === unreached) this.#missingPeers.add(unreached)
   }
+}
+
+function outcomeOf({ message, code, thrown }: PeerReply): Outcome {
+  if (message !== null || isAnswer(thrown)) return Outcome.answered
+  return code === 'Remote' ? Outcome.failed : Outcome.lost
 }

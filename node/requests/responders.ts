@@ -5,13 +5,14 @@
  * responder (requests.ts).
  */
 import type { Clock } from '../../raft/index.ts'
-import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
+import { featureVersions } from '../../wire/features.ts'
+import type { ReplyItem, RequestedItem } from '../../wire/frames/requests.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { entryIndexOf, type Machine } from '../machine/index.ts'
-import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
+import type { FeedbackNote, PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import type { Outgoing } from './outgoing.ts'
 import type { ParkedReplies } from './parked-replies.ts'
-import { readToken, writeToken } from './request-token.ts'
+import { type RequestAddress, readToken, writeToken } from './request-token.ts'
 import type { ResponderPicker } from './responder-picker.ts'
 
 /** Routes replies to their requesters. The class `Requests` implements it. */
@@ -53,7 +54,8 @@ export class Responders {
     const session = gateway.session(responder)
     // A client whose responder for a topic was cancelled gets no more requests on that topic.
     if (session?.acceptsRequests && picker.responds(responder, topic)) {
-      session.requested([writeToken({ node: origin, requester, request: request.request, nonce }), topic, message])
+      const token = writeToken({ node: origin, requester, request: request.request, nonce })
+      session.requested([token, topic, message, request.leftMs, request.listener, request.caller, request.windowBytes])
       return
     }
     const refuse = () =>
@@ -68,18 +70,26 @@ export class Responders {
     } else refuse()
   }
 
+  /** Passes a requester's feedback to its responder, wherever that is attached now or in a moment. */
+  relay(note: FeedbackNote): void {
+    const { clock, gateway, machine, node, out, parked, peerTimeoutMs } = this.#options
+    const session = gateway.session(note.responder)
+    if (session?.socket.open) return session.feedback([note.token, ...note.feedback])
+    if (machine.version < featureVersions.requestFeedback) return
+    const at = machine.sessions.get(note.responder)?.attachment
+    if (at !== undefined && at.epoch > note.epoch && at.node !== node)
+      out.feedback(at.node, { ...note, epoch: at.epoch })
+    // Credit is repeated anyway.
+    else if (note.feedback[0] !== 0) {
+      const expiresMs = clock.now() + peerTimeoutMs
+      parked.hold(note.responder, { bytes: 0, expiresMs, arrive: () => this.relay(note), expire: () => {} })
+    }
+  }
+
   answer(items: readonly ReplyItem[]): void {
-    for (const [token, message, error, about] of items) {
-      const to = readToken(token)
-      if (to === undefined) continue
-      const { requester, request, nonce } = to
-      const reply = { requester, request, nonce, message }
-      if (message !== null) this.#options.requests.reply(to.node, reply)
-      else if (about?.unseen) this.#options.requests.reply(to.node, { ...reply, unseen: true })
-      else {
-        const thrown = about === undefined ? {} : { thrown: about }
-        this.#options.requests.reply(to.node, { ...reply, code: 'Remote', error: error ?? '', ...thrown })
-      }
+    for (const item of items) {
+      const to = readToken(item[0])
+      if (to !== undefined) this.#options.requests.reply(to.node, replyOf(to, item))
     }
   }
 
@@ -90,4 +100,13 @@ export class Responders {
       this.#options.requests.reply(node, { requester, request, nonce, message: null, unseen: true })
     }
   }
+}
+
+function replyOf({ requester, request, nonce }: RequestAddress, item: ReplyItem): PeerReply {
+  const reply = { requester, request, nonce, message: item[1] }
+  if (item[1] !== null) return item[2] ? { ...reply, isPart: true } : reply
+  const [, , error = '', about] = item
+  if (about?.unseen) return { ...reply, unseen: true, busy: about.busy }
+  if (about?.lost) return { ...reply, code: 'Connection', error }
+  return { ...reply, code: 'Remote', error, ...(about && { thrown: about }) }
 }

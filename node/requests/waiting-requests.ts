@@ -3,7 +3,9 @@
  * and for the node.
  */
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
+import { Outcome } from '../../wire/model/management/request-counts.ts'
 import type { Attachment } from '../machine/index.ts'
+import type { ResponderRecord } from './request-stats.ts'
 
 /** The most requests of one session that may wait for replies at the same time. */
 export const REQUESTS_PER_SESSION_MAX = 65_536
@@ -20,7 +22,21 @@ const WAITING_BYTES = 256
 
 export class Waiting {
   readonly topic: string
+  /** When the requester stops waiting for the reply, or for the first chunk of a stream. */
   readonly expiresMs: number
+  /** Who has sent the request, as JSON. */
+  caller = ''
+  /** Above 0 if the reply is streamed. */
+  windowBytes = 0
+  /** When the requester of a stream last sent feedback. */
+  heardMs = 0
+  /** The listener that was picked last, or the only one that may get the request if it `isAddressed`. */
+  listener = 0
+  isAddressed = false
+  /** The node that has sent the request to its responder, and whose id is in the token. */
+  origin = ''
+  /** How many responders have declined the request, because they could not answer in time. */
+  declines = 0
   /** The node that the request went to; '' while none was picked. */
   node = ''
   /** The session that the request went to; 0 while none was picked. */
@@ -38,6 +54,10 @@ export class Waiting {
    */
   #refusals: Map<number, number> | undefined
   #message: Uint8Array | undefined
+  /** The responder whose load includes this request. */
+  #record: ResponderRecord | undefined
+  #sentMs = 0
+  #hasParts = false
 
   constructor(topic: string, message: Uint8Array | undefined, expiresMs: number) {
     this.topic = topic
@@ -62,6 +82,52 @@ export class Waiting {
     this.responder = session
     this.epoch = epoch
     this.nonce = nonce
+  }
+
+  /** Adds the request to the load of its responder. */
+  begin(record: ResponderRecord, nowMs: number): void {
+    record.load.begin(nowMs)
+    this.listener = record.listener
+    this.#record = record
+    this.#sentMs = nowMs
+  }
+
+  /** Records a part of the streamed reply. The time until the first one is the latency. */
+  gotPart(nowMs: number): void {
+    const record = this.#record
+    if (this.#hasParts || record === undefined) return
+    this.#hasParts = true
+    record.load.answered(nowMs - this.#sentMs, nowMs)
+    record.load.streams++
+    record.time(nowMs - this.#sentMs)
+  }
+
+  /** Takes the request off the load of its responder, and counts its outcome there. Further calls do nothing. */
+  end(outcome: Outcome, nowMs: number): void {
+    const record = this.#record
+    if (record === undefined) return
+    this.#record = undefined
+    record.count(outcome)
+    const tookMs = nowMs - this.#sentMs
+    const isFailure = outcome !== Outcome.answered && outcome !== Outcome.cancelled
+    if (this.#hasParts) {
+      record.load.streams--
+      if (isFailure) record.load.failed()
+      return
+    }
+    if (outcome === Outcome.answered || outcome === Outcome.failed) record.time(tookMs)
+    if (outcome === Outcome.answered) record.load.answered(tookMs, nowMs)
+    else record.load.unanswered(isFailure, tookMs, nowMs)
+  }
+
+  /** Takes the request off the load of its responder without an outcome, and returns that responder's record. */
+  release(): ResponderRecord | undefined {
+    const record = this.#record
+    this.#record = undefined
+    if (!this.#hasParts) record?.load.drop()
+    else if (record !== undefined) record.load.streams--
+    this.#hasParts = false
+    return record
   }
 
   /** Records that the responder did not receive the request, so another one may be picked. */
@@ -128,16 +194,24 @@ export class WaitingRequests {
 
   delete(requester: number, request: number): void {
     const waiting = this.#requesters.get(requester)?.requests.delete(request)
-    if (waiting !== undefined) this.#addUsage(requester, -waiting.bytes)
+    if (waiting === undefined) return
+    waiting.release()
+    this.#addUsage(requester, -waiting.bytes)
   }
 
-  /** Also copies the messages of the remaining requests out of their frames, so that the frames can be freed. */
-  sweep(nowMs: number, isGone: (requester: number) => boolean): void {
+  /**
+   * Calls `visit` for each request, which may delete it. Copies the messages of the remaining requests out of their
+   * frames, so that the frames can be freed. `isGone` is called once for each requester.
+   */
+  sweep(
+    isGone: (requester: number) => boolean,
+    visit: (requester: number, request: number, waiting: Waiting, isGone: boolean) => void,
+  ): void {
     for (const [requester, { requests }] of this.#requesters) {
-      const isOver = isGone(requester)
+      const hasGone = requests.size > 0 && isGone(requester)
       for (const [request, waiting] of requests.entries()) {
-        if (isOver || waiting.expiresMs <= nowMs) this.delete(requester, request)
-        else waiting.ownMessage()
+        visit(requester, request, waiting, hasGone)
+        requests.get(request)?.ownMessage()
       }
       if (requests.size === 0) this.#requesters.delete(requester)
     }

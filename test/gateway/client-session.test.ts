@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ClientSession } from '../../node/gateway/client-session.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import type { ReplyItem } from '../../wire/frames/session.ts'
+import type { ReplyItem } from '../../wire/frames/requests.ts'
 import { limits } from '../../wire/limits.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { FakeSocket, sessionOn, turn } from './fake-client.ts'
@@ -48,7 +48,7 @@ describe('a session with bad input', () => {
     const requests = { answer: (items: readonly ReplyItem[]) => void replies.push(...items) }
     const session = sessionOn(new FakeSocket(), { requests })
     session.receive(rowFrame(FrameKind.reply, ['1:1:n1', null, 'no'.repeat(100_000)]))
-    expect(replies[0]![2]!.length).toBeLessThan(10_000)
+    expect(String(replies[0]![2]).length).toBeLessThan(10_000)
   })
 
   it('closes only its socket when it cannot send a frame', async () => {

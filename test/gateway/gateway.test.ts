@@ -13,12 +13,12 @@ import { SegmentReader } from '../../node/streams/segment-reader.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { decodeDeliverFrame } from '../../wire/frames/deliver.ts'
+import type { RequestedItem } from '../../wire/frames/requests.ts'
 import {
   decodeSessionFrame,
   encodeSessionFrame,
   type Hello,
   partedFrame,
-  type RequestedItem,
   type Welcome,
 } from '../../wire/frames/session.ts'
 import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
@@ -153,6 +153,7 @@ class Scene {
         requests,
         report: { status: () => ({}) },
         members: {} as never,
+        services: {} as never,
         bucket: { status: () => expect.unreachable(), runTask: () => expect.unreachable() },
         segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },
         backups: { part: () => expect.unreachable(), definitions: () => expect.unreachable() },

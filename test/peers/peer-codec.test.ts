@@ -227,6 +227,7 @@ describe('request-reply messages between nodes', () => {
         message: Uint8Array.of(1),
         epoch: 9,
         origin: '',
+        ...{ leftMs: 0, listener: 0, caller: '', windowBytes: 0 },
       },
       {
         requester: 5,
@@ -237,19 +238,35 @@ describe('request-reply messages between nodes', () => {
         message: new Uint8Array(0),
         epoch: 2 ** 44,
         origin: 'n3',
+        ...{ leftMs: 4_999, listener: 2 ** 44, caller: '{"user":"ann"}', windowBytes: 65_536 },
       },
     ]
     expect(plain(decodeRequests(encodeRequests(requests)))).toEqual(plain(requests))
+    const reply = { requester: 1, request: 2, nonce: 7, unseen: false, checked: false, busy: false, isPart: false }
     const replies: PeerReply[] = [
-      { requester: 1, request: 2, nonce: 7, message: Uint8Array.of(9), unseen: false, checked: true, epoch: 2 ** 44 },
-      { requester: 1, request: 3, nonce: 8, message: null, code: 'Remote', error: 'no', unseen: false, checked: false },
-      { requester: 1, request: 4, nonce: 9, message: null, unseen: true, checked: false },
+      { ...reply, message: Uint8Array.of(9), checked: true, epoch: 2 ** 44 },
+      { ...reply, message: null, code: 'Remote', error: 'no', thrown: { code: 7, data: Uint8Array.of(0, 1) } },
+      { ...reply, message: null, unseen: true },
+      { ...reply, message: null, unseen: true, busy: true },
+      { ...reply, message: Uint8Array.of(9), isPart: true },
     ]
     expect(plain(decodeReplies(encodeReplies(replies)))).toEqual(plain(replies))
-    const waits = { type: 'waits', requester: 1, request: 2, nonce: 7, topic: 'a', attempts: 1, responder: 8 } as const
+    const terms = { origin: 'n1', isAddressed: true, listener: 5, caller: '{}', windowBytes: 9 }
+    const waits = {
+      type: 'waits',
+      requester: 1,
+      request: 2,
+      nonce: 7,
+      topic: 'a',
+      attempts: 1,
+      responder: 8,
+      ...terms,
+    } as const
     const notes: PeerNote[] = [
       { ...waits, message: Uint8Array.of(1), remainingMs: 4_999, node: 'n2' },
       { ...waits, message: null, remainingMs: 0, node: '' },
+      { type: 'feedback', responder: 8, epoch: 3, token: '1:2:7:n1', feedback: [2] },
+      { type: 'feedback', responder: 8, epoch: 3, token: '1:2:7:n1', feedback: [0, 10, 20, 1, 65_536] },
       { type: 'parting', stage: 1 },
       { type: 'partingSeen', stage: 2 },
     ]

@@ -20,7 +20,7 @@ import {
   WaitingRequests,
 } from '../../node/requests/waiting-requests.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import type { RepliedItem, RequestedItem } from '../../wire/frames/session.ts'
+import type { RepliedItem, RequestedItem } from '../../wire/frames/requests.ts'
 import { limits } from '../../wire/limits.ts'
 import { FakeSocket, sessionOn, turn } from '../gateway/fake-client.ts'
 import { type Client, World } from '../machine/support/world.ts'
@@ -212,7 +212,7 @@ describe('the requests and replies of one event-loop turn for another node', () 
 })
 
 describe('responders of a topic', () => {
-  it('share the requests of each topic equally, even if several nodes interleave requests on several topics', async () => {
+  it('share the requests of each topic about equally, even if several nodes interleave requests on several topics', async () => {
     const nodes = new TwoNodes()
     const requesters = [nodes.client('n1'), nodes.client('n2')]
     const responders = ['n1', 'n2', 'n2'].map((node) => nodes.client(node))
@@ -221,8 +221,8 @@ describe('responders of a topic', () => {
     for (let i = 0; i < 90; i++) for (const requester of requesters) nodes.ask(requester, i, topics[i % topics.length]!)
     for (const responder of responders) {
       const requested = await nodes.requested(responder)
-      // There are 60 requests of each topic, 30 from each node. The three responders are picked round robin.
-      for (const topic of topics) expect(requested.filter(([, each]) => each === topic)).toHaveLength(20)
+      // There are 60 requests of each topic. A responder loses its turn only while it has twice the load of another.
+      for (const topic of topics) expect(requested.filter(([, each]) => each === topic).length).toBeGreaterThan(15)
     }
   })
 
@@ -247,7 +247,7 @@ describe('responders of a topic', () => {
 })
 
 describe('requests that wait', () => {
-  it('are forgotten when their requester cancels them or is gone', async () => {
+  it('are forgotten when their requester cancels them, and their responder is told', async () => {
     const { nodes, requester, responder } = pair('n1', 'n1')
     nodes.ask(requester, 1, 'a')
     const [[token]] = (await nodes.requested(responder)) as [RequestedItem]
@@ -255,10 +255,7 @@ describe('requests that wait', () => {
     nodes.on('n1').ask(session, [[1, '', 0, new Uint8Array(0)]])
     nodes.on('n1').answer([[token, message]])
     expect(await nodes.replied(requester)).toEqual([])
-    const requests = new WaitingRequests()
-    requests.add(1, 1, waiting(0))
-    requests.sweep(0, (gone) => gone === 1)
-    expect(requests.bytes).toBe(0)
+    expect(nodes.sessions.get(responder.session)!.socket.values(FrameKind.feedback)).toEqual([[[token, 1]]])
   })
 
   it('fail with Overloaded above the memory limit of their session, until there is capacity again', async () => {
@@ -291,7 +288,10 @@ describe('requests that wait', () => {
     for (let requester = 0; requester < 1_000; requester++) if (requests.add(requester, 1, waiting(1_000_000))) taken++
     expect(taken).toBe(Math.floor(NODE_BYTES_MAX / 1_000_256))
     expect(requests.bytes).toBeLessThanOrEqual(NODE_BYTES_MAX)
-    requests.sweep(1_000, () => false)
+    requests.sweep(
+      () => false,
+      (requester, request) => requests.delete(requester, request),
+    )
     expect(requests.bytes).toBe(0)
     expect(requests.add(1, 1, waiting(0))).toBe(true)
   })
@@ -322,7 +322,10 @@ describe('requests that wait', () => {
     const frame = new Uint8Array(1_000_000).fill(7)
     const waits = new Waiting('a', frame.subarray(5, 15), 1_000)
     requests.add(1, 1, waits)
-    requests.sweep(0, () => false)
+    requests.sweep(
+      () => false,
+      () => {},
+    )
     expect(waits.message).toEqual(new Uint8Array(10).fill(7))
     expect(waits.message!.buffer.byteLength).toBe(10)
   })

@@ -19,6 +19,7 @@ import type { NodeResources, SocketDetails } from '../model/management/member.ts
 import type { UserMetadata, VirtualHostMetadata } from '../model/management/metadata.ts'
 import type { Problems } from '../model/management/problems.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../model/management/redis-keys.ts'
+import type { ListenerRow, ServicePage } from '../model/management/services.ts'
 import type { AccessKey } from '../model/permissions/credentials.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions/types.ts'
 import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
@@ -106,6 +107,11 @@ export interface QueryTypes {
   schedules: [Max & Paging, SchedulePage]
   /** Computes the next `max` times at which a schedule with this timing `rule` would run. */
   nextRuns: [Max & { readonly rule?: ScheduleRule }, number[]]
+
+  // Queries about responders.
+  /** The responders whose patterns overlap the pattern `name`. For a topic, also those that are reconnecting. */
+  responders: [NoFields, ListenerRow[]]
+  services: [SortedPaging, ServicePage]
 
   // Queries about the cluster and its users.
   cluster: [NoFields, ClusterStatus]

@@ -48,6 +48,7 @@ export function isRows(value: unknown): value is unknown[][] {
  * report errors.
  */
 function writeRows(rows: Rows): boolean {
+  writer.expect(likelyBytes(rows))
   writer.arrayHeader(rows.length)
   for (const row of rows) {
     writer.arrayHeader(row.length)
@@ -63,4 +64,13 @@ function writeRows(rows: Rows): boolean {
     }
   }
   return true
+}
+
+/** About the encoded size of the rows, if their strings are ASCII. */
+function likelyBytes(rows: Rows): number {
+  let bytes = 0
+  for (const row of rows) {
+    for (const field of row) bytes += typeof field === 'string' || field instanceof Uint8Array ? field.length + 5 : 9
+  }
+  return bytes
 }

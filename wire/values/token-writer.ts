@@ -60,6 +60,11 @@ export class TokenWriter {
     return copy
   }
 
+  /** Makes room for this many more bytes at once, so that a large result is not copied each time its buffer doubles. */
+  expect(bytes: number): void {
+    if (this.#at + bytes > this.#safeEnd) this.#grow(0, bytes)
+  }
+
   /** Discards everything that was written since `begin`. */
   undo(): void {
     if (this.#bytes === this.#shared) this.#at = this.#start

@@ -26,6 +26,8 @@ const scratch = new DataView(new ArrayBuffer(8))
 const keys: (string | undefined)[] = new Array(KEYS_CACHED).fill(undefined)
 
 const nothing = new Uint8Array(0)
+/** Scratch arrays for the characters of short strings, one for each length. */
+const unitLists = Array.from({ length: LONG_STRING }, (_, length) => new Array<number>(length).fill(0))
 
 /**
  * The input that is being decoded. Module-level state is safe here: decoding calls no application code, so it is never
@@ -263,7 +265,7 @@ function isAt(text: string, first: number): boolean {
 function string(length: number): string | Uint8Array {
   const first = take(length)
   if (length >= LONG_STRING) return longString(first, length)
-  const units: number[] = new Array(length)
+  const units = unitLists[length]!
   for (let i = 0; i < length; i++) {
     const byte = bytes[first + i]!
     if (byte >= 0x80) return characters(first, length)

@@ -3,6 +3,7 @@
  * looks the listeners up in its own replica.
  */
 import { limits } from '../../../wire/limits.ts'
+import { isAllowedForSome } from '../../../wire/model/permissions/decisions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { currentAttachment, type Listener, type Listening, type Session, type State } from '../state/state.ts'
@@ -39,13 +40,27 @@ export function clearListenerCache(state: State): void {
   state.listenerCache.clear()
 }
 
-/** Returns the sessions that listen to the topic but are not attached. Their clients may reconnect. */
-export function detachedListenersOf(state: State, topic: string): number[] {
-  const away: number[] = []
-  for (const { session } of state.listening.match(topic)) {
-    if (currentAttachment(session) === undefined && may(state, session, 'respond', topic)) away.push(session.id)
+/** Returns the listeners of the topic whose sessions are not attached. Their clients may reconnect. */
+export function detachedListenersOf(state: State, topic: string): Omit<Listener, 'to'>[] {
+  const away: Omit<Listener, 'to'>[] = []
+  for (const { id, session, pattern } of state.listening.match(topic)) {
+    if (currentAttachment(session) === undefined && may(state, session, 'respond', topic))
+      away.push({ session: session.id, listener: id, pattern })
   }
   return away
+}
+
+/** Yields the listeners of all attached sessions, except those whose users may respond to none of their topics. */
+export function* allListeners(state: State): IterableIterator<Listener> {
+  for (const session of state.sessions.values()) {
+    const to = session.listeners.size === 0 ? undefined : currentAttachment(session)
+    if (to === undefined) continue
+    const user = state.users.get(session.user)
+    for (const { id, pattern } of session.listeners.values()) {
+      if (user === undefined || isAllowedForSome(user, 'respond', pattern))
+        yield { session: session.id, listener: id, pattern, to }
+    }
+  }
 }
 
 /**
@@ -56,10 +71,10 @@ export function listenersOf(state: State, topic: string): readonly Listener[] {
   const known = state.listenerCache.get(topic)
   if (known !== undefined) return known
   const listeners: Listener[] = []
-  for (const { id, session } of state.listening.match(topic)) {
+  for (const { id, session, pattern } of state.listening.match(topic)) {
     const to = currentAttachment(session)
     if (to !== undefined && may(state, session, 'respond', topic))
-      listeners.push({ session: session.id, listener: id, to })
+      listeners.push({ session: session.id, listener: id, pattern, to })
   }
   listeners.sort((a, b) => a.listener - b.listener)
   state.listenerCache.set(topic, listeners, listeners.length)

@@ -5,7 +5,7 @@ import type { Permissions } from '../../../wire/model/permissions/types.ts'
 import type { Identity } from '../../../wire/model/trust.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
-import { detachedListenersOf, listenersOf } from '../routing/responders.ts'
+import { allListeners, detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
 import { currentAttachment } from '../state/state.ts'
@@ -16,6 +16,7 @@ export class SessionsView extends View {
   /** The responders to a topic, in the order of their ids. The array is the same object until any listener changes. */
   readonly listeners = this.query(listenersOf)
   readonly detachedListeners = this.query(detachedListenersOf)
+  readonly allListeners = this.query(allListeners)
 
   get(id: number): SessionInfo | undefined {
     const session = this.state.sessions.get(id)

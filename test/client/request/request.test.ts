@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { FrameKind } from '../../../wire/frame.ts'
+import { Ending } from '../../../wire/frames/requests.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 import { connected, lose, reopen, watched } from '../support/scene.ts'
 
@@ -131,15 +132,8 @@ describe('a request', () => {
     await clock.settle()
     expect(sent.error).toMatchObject({ code: 'Aborted', outcome: 'unknown' })
     expect(unsent.error).toMatchObject({ code: 'Aborted', outcome: 'not-applied' })
-    expect(node.requests).toHaveLength(1)
-    // The node forgets the first one when it gets the next one.
-    client.request('b', 4).catch(() => {})
-    await clock.settle()
-    expect(node.requests.slice(1).map(([, topic, timeoutMs]) => [topic, timeoutMs])).toEqual([
-      ['', 0],
-      ['b', 5_000],
-    ])
-    expect(node.requests[1]![0]).toBe(node.requests[0]![0])
+    // Only the one that was sent is cancelled.
+    expect(node.requests.slice(1)).toEqual([[node.requests[0]![0], '', 0, expect.anything(), Ending.aborted]])
     await expect(client.request('a', 3, { signal: abort.signal })).rejects.toMatchObject({ code: 'Aborted' })
   })
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { reply } from '../../../client/index.ts'
 import { FrameKind } from '../../../wire/frame.ts'
-import type { ReplyItem } from '../../../wire/frames/session.ts'
+import type { ReplyItem } from '../../../wire/frames/requests.ts'
 import { limits } from '../../../wire/limits.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 import { topicMatches } from '../../../wire/model/topic-match.ts'

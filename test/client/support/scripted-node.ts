@@ -11,6 +11,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { encodeDeliverFrame, type IncomingDelivery } from '../../../wire/frames/deliver.ts'
 import { readPublishFrame } from '../../../wire/frames/publish.ts'
 import type { Query } from '../../../wire/frames/queries.ts'
+import type { ReplyItem, RequestItem } from '../../../wire/frames/requests.ts'
 import {
   decodeSessionFrame,
   encodeConfirmFrame,
@@ -20,8 +21,6 @@ import {
   type Leave,
   type OutcomeNotice,
   partedFrame,
-  type ReplyItem,
-  type RequestItem,
   type SessionFrames,
   type Welcome,
 } from '../../../wire/frames/session.ts'

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { FrameKind } from '../../../wire/frame.ts'
+import type { RepliedItem, RequestItem } from '../../../wire/frames/requests.ts'
 import { encodeRowFrame } from '../../../wire/frames/rows.ts'
-import { decodeSessionFrame, type RepliedItem, type RequestItem } from '../../../wire/frames/session.ts'
+import { decodeSessionFrame } from '../../../wire/frames/session.ts'
 import { fc } from '../../support/property.ts'
 
 const bytes = fc.uint8Array({ maxLength: 300 })

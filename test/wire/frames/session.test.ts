@@ -52,6 +52,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.suspended]: { consumer: 4098 },
   [FrameKind.removed]: { consumer: 4098, delivery: 3 },
   [FrameKind.broadcast]: [['listen', 1, 'a.*']],
+  [FrameKind.feedback]: [['token', 1]],
   [FrameKind.heard]: [['missed', 1, 3]],
   [FrameKind.fault]: { code: 'Unauthorized', message: 'no' },
   [FrameKind.goodbye]: { graceMs: 5000 },
@@ -144,6 +145,7 @@ describe('kinds of frames', () => {
       suspended: 79,
       removed: 80,
       heard: 81,
+      feedback: 82,
       heartbeat: 96,
     })
   })

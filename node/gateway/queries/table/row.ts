@@ -116,6 +116,10 @@ export interface QueriesNode {
   readonly heap?: ConstructorParameters<typeof DryRuns>[1]
   readonly backups: BackupProvider
   readonly members: Members
+  readonly services: {
+    responders(pattern: string): Promise<QueryAnswer<'responders'>>
+    page(query: QueryRequest<'services'>): Promise<QueryAnswer<'services'>>
+  }
   readonly segments: { readonly reader: SegmentReader }
   readonly bucket: {
     status(): Promise<BucketStatus | null>

@@ -7,6 +7,7 @@ import { needs } from '../permissions.ts'
 import { clusterQueries } from './cluster.ts'
 import { queueQueries } from './queues.ts'
 import { redisQueries } from './redis.ts'
+import { responderQueries } from './responders.ts'
 import { routingQueries } from './routing.ts'
 import type { Parsed, QueryRow, QueryTable } from './row.ts'
 import { streamQueries } from './streams.ts'
@@ -17,6 +18,7 @@ export const queryTable: QueryTable = {
   ...streamQueries,
   ...redisQueries,
   ...routingQueries,
+  ...responderQueries,
   ...clusterQueries,
   ...userQueries,
 }

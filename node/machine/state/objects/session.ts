@@ -121,6 +121,7 @@ export interface Listening {
 export interface Listener {
   readonly session: number
   readonly listener: number
+  readonly pattern: string
   readonly to: Attachment
 }
 

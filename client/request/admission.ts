@@ -1,0 +1,120 @@
+/**
+ * The requests that wait for one responder's handler, first in, first out, and the decision which of them are worth
+ * waiting. A request is declined only if it could not be answered in time, so a burst that fits its timeouts is served
+ * whole. Once that has happened the responder is overloaded, and keeps its queue short until the overload ends.
+ */
+import { Deque } from '../../wire/collections/deque.ts'
+import { LearnedLimit } from './learned-limit.ts'
+
+/** The share of its remaining time that a request may be expected to wait: normally, and under overload. */
+const WAIT_SHARE = 0.9
+const OVERLOADED_WAIT_SHARE = 0.1
+const OVERLOAD_MS = 1_000
+/** Requests that have ended stay in the queue until it is this much longer than twice the number of the others. */
+const ENDED_MAX = 64
+
+/** A moving average of durations. It takes the shorter of two consecutive ones, so that a single pause does not count. */
+class Average {
+  ms = 0
+  #lastMs = 0
+
+  add(ms: number): void {
+    this.ms += 0.1 * (Math.min(ms, this.#lastMs) - this.ms)
+    this.#lastMs = ms
+  }
+}
+
+export interface Queued {
+  isQueued: boolean
+}
+
+export class Admission<T extends Queued> {
+  readonly #concurrency: number
+  /** Takes the place of a `concurrency` that the application has not set. */
+  readonly #learned: LearnedLimit | undefined
+  readonly #queue = new Deque<T>()
+  #queued = 0
+  #running = 0
+  /** The time from a handler's start to its end, and the part of it that blocks the event loop. */
+  readonly #service = new Average()
+  readonly #blocking = new Average()
+  #startedMs = 0
+  #overloadedUntilMs = 0
+
+  constructor(concurrency: number | undefined) {
+    this.#concurrency = concurrency ?? Number.POSITIVE_INFINITY
+    this.#learned = concurrency === undefined ? new LearnedLimit() : undefined
+  }
+
+  get queued(): number {
+    return this.#queued
+  }
+
+  get running(): number {
+    return this.#running
+  }
+
+  isFull(nowMs: number): boolean {
+    return this.#running >= this.#limit(nowMs)
+  }
+
+  #limit(nowMs: number): number {
+    return this.#learned?.at(nowMs) ?? this.#concurrency
+  }
+
+  /** Adds the request to the queue, unless it would wait too long. */
+  offer(request: T, leftMs: number, nowMs: number): boolean {
+    // An empty queue always admits, or else the averages of a slow period would never be corrected.
+    if (this.#queued > 0) {
+      const stalledMs = this.isFull(nowMs) ? nowMs - this.#startedMs : 0
+      const eachMs = Math.max(this.#blocking.ms, Math.max(this.#service.ms, stalledMs) / this.#limit(nowMs))
+      const share = nowMs < this.#overloadedUntilMs ? OVERLOADED_WAIT_SHARE : WAIT_SHARE
+      if (this.#queued * eachMs >= share * leftMs) return this.#overloaded(nowMs)
+    }
+    request.isQueued = true
+    this.#queue.push(request)
+    this.#queued++
+    return true
+  }
+
+  /** Removes the oldest request from the queue, which must not be empty. */
+  take(): T {
+    let request = this.#queue.shift()!
+    while (!request.isQueued) request = this.#queue.shift()!
+    this.remove(request)
+    return request
+  }
+
+  remove(request: T): void {
+    request.isQueued = false
+    if (--this.#queued === 0) this.#queue.clear()
+    else if (this.#queue.size > 2 * this.#queued + ENDED_MAX) this.#queue.retain(({ isQueued }) => isQueued)
+  }
+
+  /** Whether a request that has waited can still be answered in time. One that has hardly waited gets its chance. */
+  isWorthStarting(leftMs: number, waitedMs: number, nowMs: number): boolean {
+    return leftMs > Math.min(1.25 * this.#service.ms + 0.05 * waitedMs, waitedMs) || this.#overloaded(nowMs)
+  }
+
+  /** Returns the number of running handlers, with this one. */
+  started(nowMs: number): number {
+    this.#startedMs = nowMs
+    return ++this.#running
+  }
+
+  blocked(ms: number): void {
+    this.#blocking.add(ms)
+  }
+
+  /** `others` is the result of `started`. `deadlineMs` is Infinity if the request has none, or was aborted before it. */
+  ended(startMs: number, others: number, deadlineMs: number, nowMs: number): void {
+    this.#running--
+    this.#service.add(nowMs - startMs)
+    this.#learned?.ended(startMs, others, deadlineMs, nowMs)
+  }
+
+  #overloaded(nowMs: number): false {
+    this.#overloadedUntilMs = nowMs + OVERLOAD_MS
+    return false
+  }
+}

@@ -1,0 +1,113 @@
+/** The requests that a client has got as a responder and not finished: queued, running, or streaming. */
+import type { MeshError } from '../../wire/errors.ts'
+import type { ParentRequest, Task } from '../base/handler-context.ts'
+import type { ReceivedRequest } from '../message/request-reply-message.ts'
+import type { Admission, Queued } from './admission.ts'
+import type { RequestHandler } from './reply.ts'
+import type { StreamSender } from './stream-sender.ts'
+
+/** A responder, as far as its requests need it. */
+export interface Served {
+  readonly pattern: string
+  readonly handler: RequestHandler
+  readonly admission: Admission<OpenRequest>
+}
+
+export class OpenRequest implements ParentRequest, Queued {
+  readonly message: ReceivedRequest
+  readonly responder: Served
+  readonly arrivedMs: number
+  /** The time that the request had left at its arrival. For a stream that is the time until its first chunk. */
+  readonly leftMs: number
+  readonly deadlineMs: number
+  isQueued = false
+  /** When the handler began, and how many ran then. */
+  startMs = 0
+  others = 0
+  /** Set once the handler has begun. */
+  task: Task | undefined
+  stream: StreamSender | undefined
+  cancelledBy: MeshError | undefined
+  /** The request's index among the open ones, so that it can be removed without a search. -1 once it has ended. */
+  at = -1
+  #onCancel: Set<() => void> | undefined
+
+  constructor(message: ReceivedRequest, responder: Served, arrivedMs: number, leftMs: number, deadlineMs: number) {
+    this.message = message
+    this.responder = responder
+    this.arrivedMs = arrivedMs
+    this.leftMs = leftMs
+    this.deadlineMs = deadlineMs
+  }
+
+  get isOpen(): boolean {
+    return this.at >= 0
+  }
+
+  onCancel(callback: () => void): () => void {
+    this.#onCancel ??= new Set()
+    this.#onCancel.add(callback)
+    return () => this.#onCancel!.delete(callback)
+  }
+
+  cancel(error: MeshError): void {
+    this.cancelledBy = error
+    for (const callback of this.#onCancel ?? []) callback()
+    this.message.abort(error)
+    this.stream?.stop()
+  }
+}
+
+export class OpenRequests {
+  readonly #all: OpenRequest[] = []
+  /** Most requests get no feedback, and hashing their tokens would be wasted. So this exists only after a lookup. */
+  #byToken: Map<string, OpenRequest> | undefined
+  readonly #onRemoved = new Set<() => void>()
+
+  get size(): number {
+    return this.#all.length
+  }
+
+  /** Returns a copy, so requests may end meanwhile. */
+  all(): OpenRequest[] {
+    return [...this.#all]
+  }
+
+  get(token: string): OpenRequest | undefined {
+    if (this.#all.length === 0) return undefined
+    this.#byToken ??= new Map(this.#all.map((request) => [request.message.id, request]))
+    return this.#byToken.get(token)
+  }
+
+  add(request: OpenRequest): void {
+    request.at = this.#all.push(request) - 1
+    this.#byToken?.set(request.message.id, request)
+  }
+
+  remove(request: OpenRequest): void {
+    if (request.isQueued) request.responder.admission.remove(request)
+    const last = this.#all.pop()!
+    if (last !== request) {
+      this.#all[request.at] = last
+      last.at = request.at
+    }
+    request.at = -1
+    if (this.#all.length === 0) this.#byToken = undefined
+    else this.#byToken?.delete(request.message.id)
+    if (this.#onRemoved.size > 0) for (const check of this.#onRemoved) check()
+  }
+
+  /** Resolves when the responder has no open request, or without one when no responder has any. */
+  drained(responder?: Served): Promise<void> {
+    return new Promise((resolve) => {
+      const check = () => {
+        const open = responder === undefined ? this.size : responder.admission.queued + responder.admission.running
+        if (open > 0) return
+        this.#onRemoved.delete(check)
+        resolve()
+      }
+      this.#onRemoved.add(check)
+      check()
+    })
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * The responder's end of a streamed reply. It takes chunks from the handler's iterator as far as the requester's credit
+ * reaches, and keeps them until the requester's application has read them. Nodes may drop parts, so it sends them again
+ * when the requester reports a gap (stream-receiver.ts).
+ */
+import type { Credit, StreamEnd, StreamPart } from '../../wire/frames/requests.ts'
+import { encodeRows } from '../../wire/frames/rows.ts'
+import { WINDOW_BYTES, WINDOW_CHUNKS } from './stream-receiver.ts'
+
+/** A part is sent at once when it has this many chunks or bytes. Otherwise it waits for the end of the turn. */
+const PART_CHUNKS = 128
+const PART_BYTES = 32 * 1024
+
+export class StreamSender {
+  /** The number of checks in a row at which no credit had arrived. */
+  silentChecks = 0
+  /** Asks for a call of `flush`: now, or at the end of the event-loop turn. */
+  readonly #onUnsent: (isUrgent: boolean) => void
+  #windowBytes: number
+  /** The chunks from number `#consumed` on. */
+  readonly #kept: Uint8Array[] = []
+  #keptBytes = 0
+  #consumed = 0
+  #sent = 0
+  #unsentBytes = 0
+  #round = 0
+  #end: StreamEnd = false
+  #isStopped = false
+  /** Set while `produce` waits for credit. */
+  #wake: (() => void) | undefined
+  #closeIterator: (() => unknown) | undefined
+
+  constructor(windowBytes: number, onUnsent: (isUrgent: boolean) => void) {
+    this.#windowBytes = windowBytes
+    this.#onUnsent = onUnsent
+  }
+
+  get produced(): number {
+    return this.#consumed + this.#kept.length
+  }
+
+  get hasEnded(): boolean {
+    return this.#end !== false
+  }
+
+  /** Resolves when the iterator has ended, also after `stop`. Rejects with its error, or with that of `encode`. */
+  async produce(
+    iterator: AsyncIterator<unknown> | Iterator<unknown>,
+    encode: (chunk: unknown) => Uint8Array,
+  ): Promise<void> {
+    let returned: Promise<unknown> | undefined
+    const close = () => {
+      returned ??= (async () => await iterator.return?.())()
+      returned.catch(() => {})
+      return returned
+    }
+    this.#closeIterator = close
+    try {
+      while (!this.#isStopped) {
+        const step = await iterator.next()
+        if (step.done || this.#isStopped) return
+        this.#push(encode(step.value))
+        while (this.#isFull && !this.#isStopped) {
+          await new Promise<void>((wake) => {
+            this.#wake = wake
+          })
+          this.#wake = undefined
+        }
+      }
+    } finally {
+      await close()
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.#kept.length >= WINDOW_CHUNKS || this.#keptBytes >= Math.min(this.#windowBytes, WINDOW_BYTES)
+  }
+
+  #push(chunk: Uint8Array): void {
+    this.#kept.push(chunk)
+    this.#keptBytes += chunk.length
+    this.#unsentBytes += chunk.length
+    this.#onUnsent(this.produced - this.#sent === PART_CHUNKS || this.#unsentBytes >= PART_BYTES)
+  }
+
+  end(end: StreamEnd): void {
+    this.#end = end
+    this.#onUnsent(false)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    // A generator ends at its next `yield`. Other iterators, such as those of events, end a pending `next` at once.
+    if (this.#wake === undefined) this.#closeIterator?.()
+    else this.#wake()
+  }
+
+  /** Each credit is answered with a part, which may be empty. That shows the requester whether it has missed any. */
+  credited([, consumed, received, round, windowBytes]: Credit): void {
+    this.silentChecks = 0
+    this.#windowBytes = windowBytes
+    const read = this.#kept.splice(0, consumed - this.#consumed)
+    for (const chunk of read) this.#keptBytes -= chunk.length
+    this.#consumed += read.length
+    if (round > this.#round) {
+      this.#round = round
+      this.#sent = Math.min(this.#sent, received)
+    }
+    this.#sent = Math.max(this.#sent, this.#consumed)
+    this.#onUnsent(false)
+    this.#wake?.()
+  }
+
+  flush(send: (part: Uint8Array) => void): void {
+    const { produced } = this
+    // Nodes take the first part as a sign that the handler works.
+    if (this.#isStopped || (produced === 0 && !this.hasEnded)) return
+    this.#unsentBytes = 0
+    do {
+      const first = this.#sent
+      const chunks: Uint8Array[] = []
+      for (let bytes = 0; this.#sent < produced; this.#sent++) {
+        const chunk = this.#kept[this.#sent - this.#consumed]!
+        bytes += chunk.length
+        if (chunks.length > 0 && bytes > 2 * PART_BYTES) break
+        chunks.push(chunk)
+      }
+      const part: StreamPart = [first, this.#round, this.#sent === produced && this.#end, ...chunks]
+      send(encodeRows([part]))
+    } while (this.#sent < produced)
+  }
+}

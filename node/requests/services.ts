@@ -1,0 +1,103 @@
+/** Lists the responders of the cluster by their patterns, with the figures that all members have of their requests. */
+import type { Clock } from '../../raft/index.ts'
+import type { SortedPaging } from '../../wire/frames/queries.ts'
+import { addCounts, noRequests, Outcome, quantileMs, sumOf } from '../../wire/model/management/request-counts.ts'
+import type { MemberRequests, RequestFigures, Service, ServicePage } from '../../wire/model/management/services.ts'
+import { inSlices } from '../base/time-slice.ts'
+import { keyFor, searching, topKOf } from '../gateway/queries/listings.ts'
+import type { Listener, Machine } from '../machine/index.ts'
+
+const INSTANCES_MAX = 100
+
+/** The sums of what the members report about one responder or one pattern. */
+class Sums {
+  readonly #counts = noRequests()
+  inFlight = 0
+  perSecond = 0
+
+  add({ counts, inFlight }: MemberRequests['listeners'][number], seconds: number): void {
+    addCounts(this.#counts, counts)
+    this.inFlight += inFlight
+    this.perSecond += sumOf(counts.outcomes) / seconds
+  }
+
+  get errors(): number {
+    const { outcomes } = this.#counts
+    return sumOf(outcomes) - outcomes[Outcome.answered]! - outcomes[Outcome.cancelled]!
+  }
+
+  get p99Ms(): number | undefined {
+    return quantileMs(this.#counts, 0.99)
+  }
+
+  get figures(): RequestFigures {
+    const { inFlight, perSecond, p99Ms } = this
+    const outcomes = Object.entries(Outcome).map(([name, i]) => [name, this.#counts.outcomes[i]])
+    const latencies = p99Ms !== undefined && { p50Ms: quantileMs(this.#counts, 0.5), p99Ms }
+    return { inFlight, perSecond, ...Object.fromEntries(outcomes), ...latencies }
+  }
+}
+
+const none = new Sums()
+
+interface Group {
+  readonly pattern: string
+  readonly listeners: Listener[]
+  sums: Sums
+}
+
+const sortKeys: Readonly<Record<string, (group: Group) => number>> = {
+  name: () => 0,
+  instances: ({ listeners }) => listeners.length,
+  rate: ({ sums }) => sums.perSecond,
+  inFlight: ({ sums }) => sums.inFlight,
+  errors: ({ sums }) => sums.errors,
+  latency: ({ sums }) => sums.p99Ms ?? 0,
+}
+
+/** A pattern whose responders have all ended stays in the list as long as its requests are recent. */
+export async function listServices(
+  query: SortedPaging,
+  machine: Machine,
+  members: { requests(text: string): Promise<ReadonlyMap<string, MemberRequests | undefined>> },
+  clock: Clock,
+): Promise<ServicePage> {
+  const keyOf = keyFor(sortKeys, query.sort ?? 'name')
+  const reports = await members.requests(query.search ?? '')
+  const groups = new Map<string, Group>()
+  const groupOf = (pattern: string) => {
+    if (!groups.has(pattern)) groups.set(pattern, { pattern, listeners: [], sums: none })
+    return groups.get(pattern)!
+  }
+  const byListener = new Map<number, Sums>()
+  for (const report of reports.values()) {
+    await inSlices(clock, report?.listeners ?? [], (row) => {
+      const group = groupOf(row.pattern)
+      if (group.sums === none) group.sums = new Sums()
+      if (!byListener.has(row.listener)) byListener.set(row.listener, new Sums())
+      for (const sums of [group.sums, byListener.get(row.listener)!]) sums.add(row, report!.seconds)
+    })
+  }
+  const fits = searching(query.search)
+  await inSlices(clock, machine.sessions.allListeners(), (each) => {
+    if (fits(each.pattern)) groupOf(each.pattern).listeners.push(each)
+  })
+  const selection = topKOf<Group>(query, (a, b) => a.pattern < b.pattern)
+  await inSlices(clock, groups.values(), (row) => selection.offer({ row, key: keyOf(row) }))
+  const sumsOf = ({ listener }: Listener) => byListener.get(listener) ?? none
+  const services: Service[] = []
+  await inSlices(clock, selection.take(), ({ row: { pattern, listeners, sums } }) => {
+    const shown = listeners.sort((a, b) => sumsOf(b).errors - sumsOf(a).errors).slice(0, INSTANCES_MAX)
+    const instances = shown.map((each) => {
+      const { name: client = '', user = '' } = machine.sessions.get(each.session) ?? {}
+      return { session: each.session, client, user, node: each.to.node, ...sumsOf(each).figures }
+    })
+    services.push({ pattern, instanceCount: listeners.length, instances, ...sums.figures })
+  })
+  return {
+    total: selection.total,
+    services,
+    withoutResponder: sumOf([...reports.values()].map((report) => report?.withoutResponder ?? 0)),
+    incomplete: [...reports].flatMap(([node, report]) => (report?.isComplete ? [] : [node])),
+  }
+}

@@ -1,0 +1,207 @@
+import { EventEmitter, on } from 'node:events'
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import * as z from 'zod'
+import { Client } from '../../../client/client.ts'
+import { type MeshError, type Message, reply, topic } from '../../../client/index.ts'
+import { StreamReceiver, WINDOW_CHUNKS } from '../../../client/request/stream-receiver.ts'
+import { StreamSender } from '../../../client/request/stream-sender.ts'
+import type { Credit } from '../../../wire/frames/requests.ts'
+import { encodeMessage } from '../../../wire/message/message.ts'
+import { runs } from '../../support/property.ts'
+import { endOf, services } from './services.ts'
+
+/** The bodies of a stream, and after them the code of its error, if it has one. */
+async function read(stream: AsyncIterable<Message>): Promise<unknown[]> {
+  const got: unknown[] = []
+  try {
+    for await (const { body } of stream) got.push(body)
+  } catch (error) {
+    got.push((error as MeshError).code)
+  }
+  return got
+}
+
+const upTo = (count: number) => Array.from({ length: count }, (_, i) => i)
+const openAt = (client: Client) => Client.sessionOf(client).responders.incoming.open.size
+
+describe('a streamed reply', () => {
+  it.each([0, 1, 5_000])('of %i chunks arrives whole, frees its slot, and aborts no signal', async (count) => {
+    const { mesh, caller, service } = await services()
+    let kept: AbortSignal | undefined
+    await service.respond('a', async function* ({ signal }) {
+      kept = signal
+      yield* upTo(count)
+    })
+    expect(await read(caller.requestStream('a', 0))).toEqual(upTo(count))
+    await mesh.settled()
+    expect([openAt(service), kept!.aborted]).toEqual([0, false])
+  })
+
+  it.each([
+    [10, WINDOW_CHUNKS],
+    [100_000, 11],
+  ])('with chunks of %i bytes waits for a slow reader, and ends when that leaves', async (size, aheadMax) => {
+    const { mesh, caller, service } = await services()
+    let [made, isOver] = [0, false]
+    await service.respond('a', async function* () {
+      try {
+        for (; ; made++) yield new Uint8Array(size)
+      } finally {
+        isOver = true
+      }
+    })
+    const stream = caller.requestStream('a', 0, { timeoutMs: 100 })
+    await stream.next()
+    await mesh.advance(60_000)
+    expect([made, isOver]).toEqual([aheadMax, false])
+    expect((await stream.next()).done).toBe(false)
+    await stream.return!()
+    await mesh.settled()
+    expect([isOver, openAt(service)]).toEqual([true, 0])
+  })
+
+  it.each([0, 3])('throws the error of its handler after the %i chunks before it', async (count) => {
+    const { caller, service } = await services()
+    await service.respond('a', async function* () {
+      yield* upTo(count)
+      throw Object.assign(new RangeError('broken'), { code: 7, data: { at: count } })
+    })
+    expect(await read(caller.requestStream('a', 0))).toEqual([...upTo(count), 'Remote'])
+    const reading = (async () => {
+      for await (const _ of caller.requestStream('a', 0));
+    })()
+    await expect(reading).rejects.toMatchObject({ cause: { name: 'RangeError', code: 7, data: { at: count } } })
+  })
+
+  it('has a timeout for each chunk, and none as a whole', async () => {
+    const { mesh, caller, service, take } = await services()
+    let reason: unknown
+    await service.respond('a', async function* ({ signal, deadline }) {
+      for (const ms of [900, 900, 900, 1_100]) {
+        await take(ms, signal).finally(() => (reason = signal.reason?.code))
+        yield deadline ?? ms
+      }
+    })
+    const reading = read(caller.requestStream('a', 0, { timeoutMs: 1_000 }))
+    await mesh.advance(5_000)
+    expect([await reading, reason]).toEqual([[900, 900, 900, 'Timeout'], 'Timeout'])
+  })
+
+  it('drops the chunks that have arrived when its signal aborts', async () => {
+    const { mesh, caller, service } = await services()
+    await service.respond('a', async function* () {
+      yield* upTo(10)
+    })
+    const control = new AbortController()
+    const stream = caller.requestStream('a', 0, { signal: control.signal })
+    await stream.next()
+    await mesh.settled()
+    control.abort()
+    expect(await read(stream)).toEqual(['Aborted'])
+  })
+
+  it('ends an iterator that waits for events, and a stream that the handler passes on', async () => {
+    const { mesh, caller, service, connect } = await services()
+    const events = new EventEmitter()
+    await (await connect()).respond('source', () => on(events, 'tick'))
+    await service.respond('proxy', () => service.requestStream('source', 0))
+    const stream = caller.requestStream('proxy', 0)
+    void stream.next()
+    await mesh.advance(10)
+    expect(events.listenerCount('tick')).toBe(1)
+    await stream.return!()
+    await mesh.settled()
+    expect(events.listenerCount('tick')).toBe(0)
+  })
+
+  it('ends with Connection when its responder closes', async () => {
+    const { mesh, caller, service, take } = await services()
+    const responder = await service.respond('a', async function* ({ signal }) {
+      yield 0
+      await take(60_000, signal)
+    })
+    const reading = read(caller.requestStream('a', 0))
+    await mesh.advance(10)
+    void responder.close({ timeoutMs: 100 })
+    await mesh.advance(200)
+    expect([await reading, openAt(service)]).toEqual([[0, 'Connection'], 0])
+  })
+
+  it('is not requested before it is read', async () => {
+    const { mesh, caller, service } = await services()
+    let calls = 0
+    await service.respond('a', () => ++calls)
+    const stream = caller.requestStream('a', 0)
+    await mesh.settled()
+    expect([calls, await read(stream)]).toEqual([0, [1]])
+    expect(await read(caller.requestStream('nobody', 0))).toEqual(['NoResponders'])
+  })
+
+  it('is refused to an ordinary request, which names the remedy', async () => {
+    const { caller, service } = await services()
+    await service.respond('a', async function* () {})
+    await expect(caller.request('a', 0)).rejects.toThrow('only requestStream can read')
+  })
+
+  it('has headers and the correlation id on its chunks, and its schema is checked at both ends', async () => {
+    const { caller, service } = await services()
+    await service.respond(topic('a', z.number(), z.number()), async function* () {
+      yield reply(1, { headers: { unit: 'EUR' } })
+      yield 20
+      yield 'three' as never
+    })
+    const { value } = await caller.requestStream('a', 0, { correlationId: 'c' }).next()
+    expect([value.headers, value.correlationId]).toEqual([{ unit: 'EUR' }, 'c'])
+    expect(await read(caller.requestStream('a', 0))).toEqual([1, 20, 'Remote'])
+    expect(await read(caller.requestStream(topic('a', z.number(), z.number().max(9)), 0))).toEqual([1, 'Validation'])
+    expect(await endOf(caller.requestStream(topic('a', z.number()), 'x' as never).next())).toBe('Validation')
+  })
+})
+
+it('the two ends of a stream agree on all chunks, whichever parts and credit are lost, repeated or reordered', async () => {
+  const faults = fc.array(fc.constantFrom('pass', 'pass', 'drop', 'repeat', 'delay'), { maxLength: 200 })
+  const property = fc.asyncProperty(
+    fc.nat(300),
+    fc.integer({ min: 1, max: 200 }),
+    faults,
+    async (count, windowBytes, drawn) => {
+      const left = [...drawn]
+      const transit: (() => void)[] = []
+      const step = () => {
+        const [deliver, fault] = [transit.shift()!, left.shift() ?? 'pass']
+        if (fault === 'repeat' || fault === 'delay') transit.push(deliver)
+        if (fault === 'repeat' || fault === 'pass') deliver()
+      }
+      const sender = new StreamSender(windowBytes, () =>
+        sender.flush((part) => transit.push(() => isOver || receiver.arrived(part, 0))),
+      )
+      let isOver = false
+      let end = () => {}
+      const receiver = new StreamReceiver('a', undefined, () => new Promise<void>((resolve) => (end = resolve)))
+      const credited = (credit: Credit) => transit.push(() => sender.credited(credit))
+      const sendCredit = () => credited(receiver.credit(windowBytes))
+      receiver.request = {
+        id: 'r',
+        windowBytes,
+        sendCredit,
+        setWaiting() {},
+        end() {
+          isOver = true
+          end()
+        },
+      }
+      const reading = read(receiver)
+      void sender.produce(upTo(count).values(), (chunk) => encodeMessage(chunk, undefined)).then(() => sender.end(true))
+      for (let turns = 0; !isOver && turns < 20_000; turns++) {
+        await undefined
+        // The timer repeats the credit.
+        if (transit.length > 0) step()
+        else if (turns % 8 === 0) sendCredit()
+      }
+      expect(isOver).toBe(true)
+      expect(await reading).toEqual(upTo(count))
+    },
+  )
+  await fc.assert(property, { numRuns: runs(500) })
+})
