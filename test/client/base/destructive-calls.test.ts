@@ -57,10 +57,11 @@ const othersOfQueue = `bind consume consumers deadLetterCounts declare flowOf ge
 /** All other calls. */
 const others: Record<Kind, string> = {
   client: `broadcast close deadLetterCounts drain find flow getSchedule listen publish publishBatch queue request respond
+    requestAll requestStream responders
     pauseSchedule resumeSchedule runSchedule schedule schedules status store stream subscribe transaction usage`,
   admin: `addVirtualHost backup bucketStatus bullmqQueues cluster connections consumerGroups diffDefinitions exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems protect protectedPatterns queueOverrides
-    queuePage queues recordBackup route redisKey redisKeys redisUsage setLimit setResidentPrefixes setUser streams useOf users virtualHosts`,
+    queuePage queues recordBackup route redisKey redisKeys redisUsage services setLimit setResidentPrefixes setUser streams useOf users virtualHosts`,
   queue: othersOfQueue,
   group: `${othersOfQueue} lag`,
   stream: 'append bind declare group read stats',

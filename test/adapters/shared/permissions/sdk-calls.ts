@@ -6,6 +6,7 @@ const store: Setup = async ({ sdk }, { object }) => {
   await sdk.store(object).declare({ maxKeys: 10, maxBytes: 1024 })
   await sdk.store(object).set('k', 1)
 }
+const responder: Setup = ({ sdk }, { topic }) => sdk.respond(topic, () => 1)
 const group: Setup = ({ sdk }, { object }) => sdk.stream(object).group('g').declare()
 const binding: Setup = ({ sdk }, { object, topic }) => sdk.queue(object).bind(topic)
 const delayed: Setup = ({ sdk }, { object }) => sdk.queue(object).send('later', { delayMs: HOUR_MS })
@@ -29,7 +30,15 @@ const closed = async (opening: Promise<{ close(): Promise<unknown> }>) => (await
 export const sdkCalls: Calls = {
   publish: [[], ({ sdk }, { topic }) => sdk.publish(topic, 1, { requireQueue: false })],
   broadcast: [[], ({ sdk }, { topic }) => sdk.broadcast(topic, 1)],
-  request: [[({ sdk }, { topic }) => sdk.respond(topic, () => 1)], ({ sdk }, { topic }) => sdk.request(topic, 1)],
+  request: [[responder], ({ sdk }, { topic }) => sdk.request(topic, 1)],
+  requestStream: [[responder], ({ sdk }, { topic }) => sdk.requestStream(topic, 1).next()],
+  requestAll: [
+    [responder],
+    async ({ sdk }, { topic }) => {
+      for (const result of await sdk.requestAll(topic, 1)) if (result.status === 'rejected') throw result.reason
+    },
+  ],
+  responders: [[], ({ sdk }, { topic }) => sdk.responders(topic)],
   subscribe: [[], ({ sdk }, { topic }) => closed(sdk.subscribe(topic, () => {}))],
   listen: [[], ({ sdk }, { topic }) => closed(sdk.listen(topic, () => {}))],
   respond: [[], ({ sdk }, { topic }) => closed(sdk.respond(topic, () => 1))],
@@ -127,6 +136,7 @@ export const sdkCalls: Calls = {
   'admin.streams': [[stream], async ({ sdk }, { object }) => listed(await sdk.admin.streams().catch(() => []), object)],
   'admin.connections': [[], ({ sdk }) => sdk.admin.connections()],
   'admin.nodes': [[], ({ sdk }) => sdk.admin.nodes()],
+  'admin.services': [[], ({ sdk }) => sdk.admin.services()],
   // No client has this session, so a permitted call gets as far as NotFound.
   'admin.closeConnection': [
     [],
