@@ -21,7 +21,7 @@ import { ResponderLoad } from './responder-load.ts'
 const INTERVAL_MS = 10_000
 const INTERVALS = 6
 /** The most patterns with metrics of their own. */
-export const PATTERNS_MAX = 200
+const PATTERNS_MAX = 200
 /** The most listeners in the answer to another member. */
 const REPORTED_MAX = 5_000
 

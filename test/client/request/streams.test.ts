@@ -1,5 +1,4 @@
 import { EventEmitter, on } from 'node:events'
-import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import * as z from 'zod'
 import { Client } from '../../../client/client.ts'
@@ -8,7 +7,7 @@ import { StreamReceiver, WINDOW_CHUNKS } from '../../../client/request/stream-re
 import { StreamSender } from '../../../client/request/stream-sender.ts'
 import type { Credit } from '../../../wire/frames/requests.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
-import { runs } from '../../support/property.ts'
+import { fc, runs } from '../../support/property.ts'
 import { endOf, services } from './services.ts'
 
 /** The bodies of a stream, and after them the code of its error, if it has one. */
