@@ -27,7 +27,7 @@ import type { StatusFeed } from '../base/status.ts'
 import { Dialer } from './dialer.ts'
 import { DrainingSocket } from './draining-socket.ts'
 import { Handover } from './handover.ts'
-import { Heartbeat } from './heartbeat.ts'
+import { Heartbeat, type Silence } from './heartbeat.ts'
 import { LoginRefusals } from './login-refusals.ts'
 import { ServerErrors } from './server-errors.ts'
 import { ServerSocket, type SocketCallbacks } from './server-socket.ts'
@@ -156,6 +156,10 @@ export class Connection {
 
   get attached(): boolean {
     return this.#state === 'attached'
+  }
+
+  get silence(): Silence {
+    return this.#heartbeat
   }
 
   get token(): string | undefined {

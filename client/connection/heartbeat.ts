@@ -4,7 +4,18 @@ import type { Clock } from '../base/clock.ts'
 /** The node counts as gone after this many half heartbeat intervals without a frame. */
 const SILENT_TICKS_MAX = 5
 
-export class Heartbeat {
+/** What consumers need to know about a node that disconnects silent clients. */
+export interface Silence {
+  /** If the event loop is blocked for longer, the node may disconnect the client. Infinity for a node in this process. */
+  readonly blockedMsMax: number
+  /** Returns how often the event loop was blocked for that long, including a block that has not ended yet. */
+  countBlocks(nowMs: number): number
+}
+
+export class Heartbeat implements Silence {
+  blockedMsMax = Number.POSITIVE_INFINITY
+  #blocks = 0
+  #checkedMs = 0
   readonly #clock: Clock
   #cancelTimer = () => {}
   #hasReceived = false
@@ -12,6 +23,12 @@ export class Heartbeat {
 
   constructor(clock: Clock) {
     this.#clock = clock
+  }
+
+  countBlocks(nowMs: number): number {
+    if (nowMs - this.#checkedMs <= this.blockedMsMax) return this.#blocks
+    this.#checkedMs = nowMs
+    return ++this.#blocks
   }
 
   received(): void {
@@ -30,7 +47,7 @@ export class Heartbeat {
    */
   watch(
     intervalMs: number,
-    socket: { readonly bytesRead?: number | undefined },
+    socket: { readonly bytesRead?: number | undefined; readonly isInProcess?: boolean },
     beat: () => void,
     dead: () => void,
   ): void {
@@ -39,7 +56,13 @@ export class Heartbeat {
     let { bytesRead } = socket
     this.#hasReceived = false
     this.#hasSent = false
+    // The node waits for three intervals, and the last frame may be one interval old at a tick.
+    this.blockedMsMax = socket.isInProcess ? Number.POSITIVE_INFINITY : 2 * intervalMs
+    this.#checkedMs = this.#clock.now()
     const tick = () => {
+      const nowMs = this.#clock.now()
+      this.countBlocks(nowMs)
+      this.#checkedMs = nowMs
       const isAlive = this.#hasReceived || socket.bytesRead !== bytesRead
       silentTicks = isAlive ? 0 : silentTicks + 1
       bytesRead = socket.bytesRead

@@ -54,6 +54,10 @@ export class ServerSocket {
     return this.#socket.copiesLargeFrames ?? false
   }
 
+  get isInProcess(): boolean {
+    return this.#socket.isInProcess ?? false
+  }
+
   send(frame: Uint8Array): void {
     this.#socket.send(frame)
   }

@@ -9,6 +9,7 @@
  *    confirmed that this client still holds the buffered messages.
  * 3. The hello frame lists the deliveries that the client holds. The cluster requeues any delivery that arrives later.
  * 4. A message is not dispatched if too little of its lease may be left. The lease is renewed first.
+ * 5. Dispatching also pauses after a long block of the event loop, during which the node may have detached the session.
  */
 
 import { Deque } from '../../wire/collections/deque.ts'
@@ -82,6 +83,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
    * list later deliveries, so the cluster requeues them (invariant 3).
    */
   #heldUpTo = Number.POSITIVE_INFINITY
+  /** The number of long blocks of the event loop after which the deliveries were confirmed (invariant 5). */
+  #blocks = 0
   #isStopped = false
   #reportsStarts = false
   #isSuspended = false
@@ -150,7 +153,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#incarnation = incarnation
     this.#queue = queue
     this.#lastDelivery = 0
-    this.#leases.begin()
+    this.#leases.begin(!this.settings.isDefaultTimeout || typeof visibilityTimeoutMs === 'number')
+    this.#blocks = this.#settles.silence.countBlocks(this.#clock.now())
     this.#isAttached = true
     this.#isUnconfirmed = false
     this.#heldUpTo = Number.POSITIVE_INFINITY
@@ -180,6 +184,11 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   take(waiting = this.#buffer): Delivery | undefined {
     if (this.#isUnconfirmed || this.#isStopped) return undefined
     const nowMs = this.#clock.now()
+    if (this.#open.size > 0 && this.#isAttached && this.#blocks !== this.#settles.silence.countBlocks(nowMs)) {
+      this.#isUnconfirmed = true
+      this.revalidate()
+      return undefined
+    }
     for (let delivery = waiting.first; delivery !== undefined; delivery = waiting.first) {
       if (delivery.isOpen && !this.#leases.isEnough(delivery, nowMs)) {
         void this.#renewBuffer()
@@ -365,6 +374,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   revalidate(): void {
     this.#isAttached = true
     this.#heldUpTo = Number.POSITIVE_INFINITY
+    this.#blocks = this.#settles.silence.countBlocks(this.#clock.now())
     if (this.#open.size === 0) {
       this.#isUnconfirmed = false
       return

@@ -7,6 +7,9 @@
  * client reports the start with the next renewal, which costs no extra frame. A handler that blocks the event loop
  * prevents that report. So for a redelivery, the client sends the report before it calls the handler.
  *
+ * A lease that the application has chosen must hold even if the handler blocks the event loop. So before the handler is
+ * called, the client renews a lease that has aged, and claims the delivery (ADR 80).
+ *
  * Invariants:
  * 1. A renewal never shortens a lease that was requested before.
  * 2. The lease is valid at least until `confirmedUntilMs`, which is counted from before the renewal was sent.
@@ -41,6 +44,16 @@ const REMAINING_SHARE_MIN = 1 / 4
  * a full lease again.
  */
 const ELAPSED_SHARE_MAX = 1 / 100
+/** The same for a lease that the application has chosen, and that is renewed automatically. */
+const CHOSEN_ELAPSED_SHARE_MAX = 1 / 10
+/**
+ * A claim costs a frame. So one that follows another within `BURST_MS` covers `BURST_FACTOR` times as many of the
+ * deliveries that have arrived.
+ */
+const BURST_MS = 10
+const BURST_FACTOR = 4
+
+const NO_CLAIM = { upTo: 0, count: 1, atMs: Number.NEGATIVE_INFINITY }
 
 /** A delivery that is neither settled nor lost. */
 export type OpenDelivery = Delivery | ForwardedDelivery
@@ -74,6 +87,10 @@ export class LeaseRenewal {
   #cancelTick: (() => void) | undefined
   /** The oldest buffered delivery when the renewal timer last fired, and the time since which it was the oldest. */
   #oldestBuffered: { readonly delivery: Delivery; readonly sinceMs: number } | undefined
+  /** Whether the subscription or the queue sets the visibility timeout. */
+  #isChosen = false
+  /** The last claim: its highest delivery number, the most deliveries that it could cover, and its time. */
+  #claim = NO_CLAIM
 
   constructor(settings: LeaseSettings, settles: SettleSender, clock: Clock, holder: LeaseHolder) {
     this.#settings = settings
@@ -84,8 +101,10 @@ export class LeaseRenewal {
   }
 
   /** Resets the state when the cluster has created the consumer anew, which numbers its deliveries from 1 again. */
-  begin(): void {
+  begin(isChosen: boolean): void {
     this.#tickMark = 0
+    this.#isChosen = isChosen
+    this.#claim = NO_CLAIM
   }
 
   arrived(deliveries: readonly Delivery[]): void {
@@ -102,22 +121,41 @@ export class LeaseRenewal {
   }
 
   /**
-   * Records that a delivery is passed to its handler. If its lease is not renewed automatically, it is extended once,
-   * so that the handler has a full visibility timeout however long the message was buffered.
+   * Records that a delivery is passed to its handler. If its lease is chosen, or is not renewed automatically, it is
+   * extended once, so that the handler has a full visibility timeout however long the message was buffered.
    */
   onDispatch(delivery: Delivery, nowMs: number): void {
     const { extendMaxMs, visibilityTimeoutMs } = this.#settingsOf(delivery)
     delivery.dispatchedMs = nowMs
-    if (extendMaxMs === 0) {
-      if (delivery.requestedUntilMs - nowMs < visibilityTimeoutMs * (1 - ELAPSED_SHARE_MAX)) {
-        this.#settles.add(this.#extension(delivery, visibilityTimeoutMs, nowMs))
-      }
-      this.#expiries.add(delivery.requestedUntilMs)
+    let isUrgent = this.#isChosen && this.#claimFrom(delivery.number, nowMs)
+    const elapsedShareMax = extendMaxMs === 0 ? ELAPSED_SHARE_MAX : CHOSEN_ELAPSED_SHARE_MAX
+    const hasAged = delivery.requestedUntilMs - nowMs < visibilityTimeoutMs * (1 - elapsedShareMax)
+    if (hasAged && (extendMaxMs === 0 || this.#isChosen)) {
+      this.#settles.add(this.#extension(delivery, visibilityTimeoutMs, nowMs))
+      isUrgent ||= this.#isChosen
     }
+    if (extendMaxMs === 0) this.#expiries.add(delivery.requestedUntilMs)
     // For a redelivery, tell the cluster now that the handler starts. The cluster counts a timeout as a failure only
     // after this report, and a handler that blocks the event loop would prevent a later report. First deliveries are
     // reported later, to save a frame. Only deliveries that go to a subscription have `lease` set.
-    if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) this.#settles.sendNow()
+    if (delivery.attempt > 1 && delivery.lease !== undefined && this.#reportStart(delivery)) isUrgent = true
+    if (isUrgent) this.#settles.sendNow()
+  }
+
+  /** Returns false if the delivery is claimed already, or if its lease would end before the node disconnects the client. */
+  #claimFrom(first: number, nowMs: number): boolean {
+    if (first <= this.#claim.upTo) return false
+    const { acceptsClaims, silence } = this.#settles
+    if (!acceptsClaims || this.#settings.visibilityTimeoutMs <= silence.blockedMsMax) return false
+    const isBurst = nowMs - this.#claim.atMs < BURST_MS
+    const count = isBurst ? Math.min(BURST_FACTOR * this.#claim.count, limits.prefetchMax) : 1
+    const upTo = Math.min(first + count - 1, this.#holder.lastDelivery)
+    this.#claim = { upTo, count, atMs: nowMs }
+    const consumer = this.#holder.incarnation!
+    for (let delivery = first; delivery <= upTo; delivery++) {
+      this.#settles.add({ consumer, delivery, outcome: SettleOutcome.claimed, ms: 0 })
+    }
+    return true
   }
 
   /** Extends a lease at the application's request. The extended lease lasts even if the connection is lost. */

@@ -6,6 +6,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import { errorBytesMax } from '../../wire/frames/error-table.ts'
 import { type JobReport, reportBytes } from '../../wire/frames/job-reports.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
@@ -14,6 +15,7 @@ import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import type { Logger } from '../base/logger.ts'
+import type { Silence } from '../connection/heartbeat.ts'
 import { GROUP } from '../connection/session-identity.ts'
 import type { SendQuery } from '../message/flow-reads.ts'
 import type { Message } from '../message/message.ts'
@@ -93,6 +95,14 @@ export class SettleSender {
 
   get logger(): Logger {
     return this.#context.logger
+  }
+
+  get silence(): Silence {
+    return this.#context.silence
+  }
+
+  get acceptsClaims(): boolean {
+    return this.#context.machineVersion.isInForce(featureVersions.claimedDeliveries)
   }
 
   trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {

@@ -5,6 +5,7 @@ import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { StatusFeed } from '../base/status.ts'
 import type { FeatureGate } from '../connection/feature-gate.ts'
+import type { Silence } from '../connection/heartbeat.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
 import type { Telemetry } from '../tracing/telemetry.ts'
 import type { OnResult, Result } from './pending-items.ts'
@@ -25,6 +26,7 @@ export interface SessionContext {
   readonly feed: StatusFeed
   readonly telemetry: Telemetry | undefined
   readonly machineVersion: FeatureGate
+  readonly silence: Silence
   /** The timeout of commands and settles, milliseconds. */
   readonly commandTimeoutMs: number
   /**

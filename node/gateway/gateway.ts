@@ -444,7 +444,7 @@ export class Gateway implements ClientEffects {
     socket.onClose(() => {
       // Do not detach a session that the state machine has already detached. A second `detach` command would produce no
       // effect, and the router would wait for that effect forever.
-      if (this.#sessions.get(session) === client) this.#detach(effect.to, client.login.isRevoked)
+      if (this.#sessions.get(session) === client) this.#detach(effect.to, client.login.isRevoked, socket.wasSilent)
     })
     if (this.#isFull) socket.pause()
     const { expiresInMs } = client.login
@@ -507,12 +507,18 @@ export class Gateway implements ClientEffects {
     if (handshake !== undefined) fault(handshake.socket, code, message)
   }
 
-  #detach(to: Attachment, isRevoked = false): void {
+  #detach(to: Attachment, isRevoked = false, isSilent = false): void {
     const { replica } = this.#options
     const { session, epoch } = to
     if (this.#sessions.get(session)?.attachment.epoch === epoch) this.#sessions.delete(session)
     this.#detaching.set(detachKey(to), to)
-    const command: NodeCommand = { type: 'detach', session, epoch, ...(isRevoked && { isRevoked }) }
+    const command: NodeCommand = {
+      type: 'detach',
+      session,
+      epoch,
+      ...(isRevoked && { isRevoked }),
+      ...(isSilent && { isSilent }),
+    }
     replica.router.submitCommand(detachKey(to), encodeNodeCommand(replica.id.id, command))
   }
 

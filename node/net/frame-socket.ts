@@ -45,6 +45,8 @@ export interface FrameSocket {
   readonly amqp?: SocketDetails['amqp']
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
+  /** True if `watch` has terminated the socket. The other end may be dead, or only blocked. */
+  readonly wasSilent?: boolean
   /** The name of the adapter at the other end. Undefined if the other end is a user of the SDK. */
   readonly protocol?: string | undefined
   /** True if the other end never resumes its session on another socket. */
@@ -104,6 +106,7 @@ export class WebFrameSocket implements FrameSocket {
   readonly #net: NetSocket
   readonly #writer: FrameWriter
 
+  wasSilent = false
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
 
@@ -231,7 +234,10 @@ export class WebFrameSocket implements FrameSocket {
       silentChecks = bytesRead === readBytes && !this.#socket.isPaused && !isExcused?.() ? silentChecks + 1 : 0
       // The ping is queued behind the buffered bytes, so the pong may take as long as sending them.
       const sendingMs = Math.min(SENDING_MS_MAX, (1_000 * this.bufferedBytes) / SLOW_BYTES_PER_SECOND)
-      if (silentChecks > sendingMs / intervalMs) return this.terminate()
+      if (silentChecks > sendingMs / intervalMs) {
+        this.wasSilent ||= this.open
+        return this.terminate()
+      }
       readBytes = bytesRead
       if (this.open) this.#socket.ping()
     }

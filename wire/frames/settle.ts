@@ -57,12 +57,17 @@ export const SettleOutcome = {
   resumed: 10,
   /** The delivery is not settled. The item only carries a job report, such as progress. Since machine version 5. */
   reported: 11,
+  /**
+   * Handlers are about to get the consumer's deliveries up to this one, with a lease that the application has chosen. If
+   * the client then falls silent, they count as `kept`. Since machine version 10.
+   */
+  claimed: 12,
 } as const
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
 
 export function staysOpen(outcome: SettleOutcome): boolean {
-  const { extended, kept, started, reported } = SettleOutcome
-  return outcome === extended || outcome === kept || outcome === started || outcome === reported
+  const { extended, kept, started, reported, claimed } = SettleOutcome
+  return outcome === extended || outcome === kept || outcome === started || outcome === reported || outcome === claimed
 }
 
 /** One outcome for a range of a consumer's deliveries. Since machine version 4 it may have the handler's error. */

@@ -23,6 +23,7 @@ import {
   attachSession,
   detachSession,
   endGrace,
+  keepClaimed,
   loseBoot,
   openSession,
   returnAllBut,
@@ -116,6 +117,7 @@ function detach(context: ApplyContext, fields: Fields): void {
   if (session === undefined || currentAttachment(session)?.epoch !== fields.epoch) return
   const hasCrashed = session.isLocal && fields.isNodeDown === true
   detachSession(context, session, hasCrashed ? 'nodeLost' : 'socketClosed')
+  if (fields.isSilent === true) keepClaimed(context.state, session)
   if (session.isTrusted && fields.isRevoked === true) returnAllBut(context.state, session, [], {})
   if (!hasCrashed) return
   endGrace(context.state, session)

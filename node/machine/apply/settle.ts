@@ -91,6 +91,9 @@ function earlier(a: number, b: number): number {
 
 function isSettle({ rules }: State, { reportsStarts }: Consumer, item: ReadSettleItem): boolean {
   const lastOutcome = SettleOutcome[reportsStarts ? 'resumed' : rules.countsFailures ? 'kept' : 'extended']
-  const isKnown = item.outcome <= lastOutcome || (item.outcome === SettleOutcome.reported && rules.hasResults)
+  const isKnown =
+    item.outcome <= lastOutcome ||
+    (item.outcome === SettleOutcome.reported && rules.hasResults) ||
+    (item.outcome === SettleOutcome.claimed && rules.keepsClaimedDeliveries)
   return isSequence(item.firstDelivery) && item.outcome >= SettleOutcome.accepted && isKnown
 }

@@ -60,6 +60,7 @@ export type NodeCommand =
    * The socket of this attachment is closed. Has no effect if the session has another epoch by now. `isNodeDown` (since
    * machine version 5) means that the node's process has exited. A local session then gets no grace period.
    * `isRevoked` (since 9) means that the session's trusted login has ended, so all its deliveries are requeued at once.
+   * `isSilent` (since 10) means that the node has closed the socket because nothing arrived on it.
    */
   | {
       readonly type: 'detach'
@@ -67,6 +68,7 @@ export type NodeCommand =
       readonly epoch: number
       readonly isNodeDown?: boolean
       readonly isRevoked?: boolean
+      readonly isSilent?: boolean
     }
   /** The node has started again. Detaches every session that is still attached to one of its previous boots. */
   | ({ readonly type: 'nodeStarted' } & Boot)

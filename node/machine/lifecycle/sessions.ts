@@ -174,6 +174,20 @@ export function detachSession(context: ApplyContext, session: Session, reason: D
 }
 
 /**
+ * Called when a client has fallen silent. Its handlers may only be blocking its event loop, so the deliveries that it has
+ * claimed stay in flight until their deadlines. Before machine version 10 no delivery is claimed.
+ */
+export function keepClaimed(state: State, session: Session): void {
+  for (const { claimedUpTo, kept, open } of session.consumers.values()) {
+    if (claimedUpTo === 0) continue
+    state.workUnits += open.size
+    for (let row = open.startRow; row < open.endRow && open.deliveryAt(row) <= claimedUpTo; row++) {
+      if (open.isOpen(row)) kept.add(open.deliveryAt(row))
+    }
+  }
+}
+
+/**
  * Ends the grace period of a detached session: requeues its unacked deliveries as after a crash, except those that the
  * client has asked to keep across a disconnect.
  */

@@ -105,6 +105,9 @@ function settleRows(context: ApplyContext, consumer: Consumer, first: number, en
     case SettleOutcome.started:
       for (let row = first; row < end; row++) consumer.started.add(consumer.open.deliveryAt(row))
       return
+    case SettleOutcome.claimed:
+      consumer.claimedUpTo = Math.max(consumer.claimedUpTo, consumer.open.deliveryAt(end - 1))
+      return
     case SettleOutcome.kept:
       for (let row = first; row < end; row++) consumer.kept.add(consumer.open.deliveryAt(row))
       return extend(state, consumer, first, end, ms)

@@ -57,6 +57,51 @@ describe('messages with autoExtend off', () => {
   })
 })
 
+describe('a lease that the application has chosen', () => {
+  async function delivered(count: number, options: SubscribeOptions, machineVersion = 10) {
+    const { node, clock, client } = await connected({}, (node) => {
+      node.welcomeFields = { machineVersion, heartbeatMs: 5_000 }
+    })
+    /** For each call of the handler, the items of each frame that was sent before. */
+    const sent: string[][] = []
+    const finishes: (() => void)[] = []
+    const handler = () => {
+      sent.push(
+        node.settles.map(({ items }) => items.map((it) => `${it.outcome}:${it.firstDelivery}+${it.count}`).join()),
+      )
+      return new Promise<void>((resolve) => finishes.push(resolve))
+    }
+    const subscribing = client.subscribe('orders.*', handler, { queue: 'q', prefetch: 100, ...options })
+    await clock.settle()
+    await subscribing
+    node.socket.deliver(node.lastId, 1, Array(count).fill('job'))
+    await clock.settle()
+    return { sent, finishes, clock }
+  }
+
+  it('is claimed before each handler runs, with few frames for a burst', async () => {
+    const { sent } = await delivered(10, { visibilityTimeoutMs: 60_000 })
+    expect(sent.map(({ length }) => length)).toEqual([1, 2, 2, 2, 2, 3, 3, 3, 3, 3])
+    expect(sent.at(-1)).toEqual(['12:1+1', '12:2+4', '12:6+5'])
+  })
+
+  it.each([
+    ['by default', {}, 10],
+    ['if it ends before the node would disconnect the client', { visibilityTimeoutMs: 10_000 }, 10],
+    ['before the upgrade is finalized', { visibilityTimeoutMs: 60_000 }, 9],
+  ])('is not claimed %s', async (_, options, machineVersion) => {
+    expect((await delivered(1, options, machineVersion)).sent).toEqual([[]])
+  })
+
+  it('is renewed before the handler runs, if the message has waited', async () => {
+    const { sent, finishes, clock } = await delivered(2, { visibilityTimeoutMs: 9_000, concurrency: 1 })
+    await clock.advance(1_000)
+    finishes[0]!()
+    await clock.settle()
+    expect(sent).toEqual([[], [`${SettleOutcome.extended}:2+1,${accepted}:1+1`]])
+  })
+})
+
 describe('an extension', () => {
   it('by the application is shortened neither by automatic renewals nor by a shorter one', async () => {
     const { node, clock, held, consumer } = await consuming({ visibilityTimeoutMs: 3_000 })

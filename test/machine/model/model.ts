@@ -887,9 +887,11 @@ export class Model extends ModelState {
       const consumer = this.consumers.find((each) => each.id === item.consumer && each.session === session)
       const lastKnown = this.machineVersion >= 4 ? SettleOutcome.kept : SettleOutcome.extended
       const isKnown =
-        consumer?.reportsStarts ||
-        item.outcome <= lastKnown ||
-        (item.outcome === SettleOutcome.reported && this.machineVersion >= 5)
+        item.outcome === SettleOutcome.claimed
+          ? this.machineVersion >= 10
+          : consumer?.reportsStarts ||
+            item.outcome <= lastKnown ||
+            (item.outcome === SettleOutcome.reported && this.machineVersion >= 5)
       // A cancelled consumer ends with its last delivery, also in the middle of a frame.
       const hasEnded = consumer === undefined || (consumer.served && this.openOf(consumer).length === 0)
       if (!hasEnded && isKnown && item.outcome === SettleOutcome.resumed) {

@@ -23,6 +23,9 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       if (session?.to === undefined || session.to.epoch !== command.epoch) return
       const hasCrashed = session.isLocal && command.isNodeDown
       detach(model, session, hasCrashed ? 'nodeLost' : 'socketClosed')
+      for (const { state } of command.isSilent ? model.openOfSession(session) : []) {
+        state.isKept ||= state.delivery <= (state.consumer.claimedUpTo ?? 0)
+      }
       if (session.isTrusted && command.isRevoked) {
         for (const message of model.openOfSession(session)) requeue(model, message, 'returned')
       }

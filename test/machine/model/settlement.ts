@@ -78,6 +78,11 @@ export function settle(model: ModelState, message: OpenMessage, item: SettleItem
     case SettleOutcome.started:
       message.state.isStarted = true
       return
+    case SettleOutcome.claimed: {
+      const { consumer, delivery } = message.state
+      consumer.claimedUpTo = Math.max(consumer.claimedUpTo ?? 0, delivery)
+      return
+    }
     case SettleOutcome.returned:
       suspend(model, message.state.consumer)
       return requeue(model, message, 'unhandled')

@@ -293,6 +293,8 @@ export interface ModelConsumer {
   /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
   readonly reportsStarts: boolean
   isSuspended: boolean
+  /** The deliveries up to this one are kept if its client falls silent. */
+  claimedUpTo?: number
   /** Only for an SQS receive. It has `servedMs` once it has got its messages. */
   readonly sqsReceive?: {
     readonly batchesKeys: boolean

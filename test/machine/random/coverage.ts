@@ -39,6 +39,11 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a suspect failed': ({ crashCount, failures }) => crashCount === 2 && failures > 0,
   'a delivery is kept beyond the grace': ({ state }) =>
     state.is === 'open' && state.isKept && state.consumer.session.to === undefined && state.consumer.session.graceOver,
+  'a claimed delivery is kept for a silent client': ({ state }) =>
+    state.is === 'open' &&
+    state.isKept &&
+    state.delivery <= (state.consumer.claimedUpTo ?? 0) &&
+    !state.consumer.session.to,
   'a message that was taken waits for a retry': ({ firstTakenMs, state }) => !!firstTakenMs && state.is === 'delayed',
   'a dead letter is detached': ({ isDead, state }) =>
     isDead && state.is === 'open' && state.consumer.session === NO_SESSION,

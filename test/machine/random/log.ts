@@ -224,8 +224,8 @@ function settleItem(draw: Draw): SettleItem {
     ? { started: 3, returned: 1, resumed: 1 }
     : { started: 0.1, returned: 0.1, resumed: 0.1 }
   const weights = isNew
-    ? { failed: 3, accepted: 2, kept: 2 }
-    : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0, reported: 0 }
+    ? { failed: 3, accepted: 2, kept: 2, claimed: model.machineVersion >= 10 ? 2 : 0.1 }
+    : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0, reported: 0, claimed: 0 }
   const name = random.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
   const isExtension = name === 'extended' || name === 'kept'
   const isFinal = name === 'accepted' || name === 'rejected'
@@ -294,13 +294,15 @@ export const nodeRows: NodeRows = {
   },
   detach: (model, random) => {
     const keepers = model.sessions.filter(
-      (each) => each.to && model.openOfSession(each).some(({ state }) => state.isKept),
+      (each) => each.to && model.openOfSession(each).some(({ state }) => state.isKept || state.consumer.claimedUpTo),
     )
     const session = random.pick(keepers) ?? sessionOf(model, random, ({ to }) => to !== undefined)
     const epoch = (session?.to?.epoch ?? 1) - Number(random.chance(0.03))
     const isNodeDown = random.maybe(0.5, true, true, false)
     const isRevoked = (session?.isTrusted && !isNodeDown && random.chance(0.5)) || undefined
-    return session && { session: session.id, epoch, isNodeDown, isRevoked }
+    return (
+      session && { session: session.id, epoch, isNodeDown, isRevoked, isSilent: random.maybe(0.6, true, true, false) }
+    )
   },
   nodeStarted: (model, random) => bootOf(model, random, 0.8),
   nodeLost: (model, random) => bootOf(model, random),

@@ -129,6 +129,22 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     entries: [filled('poison', {}), ...crashed('poison'), ...crashed('poison'), consumed('poison'), failure('poison')],
   },
   {
+    reaches: /^a claimed delivery/,
+    entries: [
+      filled('blocking', {}),
+      consumed('blocking'),
+      inFlight('blocking', ({ id, to }, consumer, firstDelivery) => {
+        const items = [{ consumer, firstDelivery, count: 1, outcome: SettleOutcome.claimed, ms: 0 }]
+        return { kind: 'settle', session: id, epoch: to!.epoch, tag: 0, seen: 0, items }
+      }),
+      inFlight('blocking', ({ id, to }) => ({
+        kind: 'node',
+        command: { type: 'detach', session: id, epoch: to!.epoch, isSilent: true },
+      })),
+      entry(() => []),
+    ],
+  },
+  {
     reaches: /^a superseded job/,
     entries: [
       entry(({ control }) => [

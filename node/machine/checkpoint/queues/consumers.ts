@@ -55,6 +55,7 @@ const consumerColumns = fieldsOf<Consumer>()(
     retriesKeys: since(6, flag, false),
     /** The prefetch in effect, which the memory alarm lowers. Before machine version 7, it equals `prefetch`. */
     window: since(7, integer, 0),
+    claimedUpTo: since(10, integer, 0),
   },
   ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],
 )

@@ -87,6 +87,8 @@ export class Consumer {
    * detached, but only at their deadlines.
    */
   readonly kept = new Set<number>()
+  /** The deliveries up to this number may be with a handler, and are kept if the client falls silent. */
+  claimedUpTo = 0
   /** True if the client reports which deliveries a handler has started, and resumes the consumer after a suspension. */
   reportsStarts = false
   /** The numbers of the unacked deliveries for which the client has reported that a handler has started. */
