@@ -3,6 +3,7 @@
  * Next.js come from the manual. The tools are installed here and are no devDependencies, which keeps `npm ci` fast.
  */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import path from 'node:path'
 import { freePorts } from '../test/support/place.ts'
 import { readBlocks, Terminal } from './manual.js'
@@ -11,6 +12,7 @@ import { expect, root, runCleanly, succeed } from './run.js'
 /** The versions are fixed, so that a check only fails because of a change in this repository. */
 const PROGRAMS = { bun: '1.5.0', deno: '2.9.6', pnpm: '12.31.0' }
 const NEXT = { next: '16.5.3', react: '19.3.1', 'react-dom': '19.3.1' }
+const TRACER = { '@vercel/nft': '1.11.23' }
 const MANUAL = 'docs/reference/javascript-tools.md'
 const fixtures = path.join(root, 'test/packaging')
 const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1', NEXT_TELEMETRY_DISABLED: '1' }
@@ -45,6 +47,7 @@ export function toolChecks({ scratch, project, tarballs }) {
       "pnpm: install with the manual's setting",
       async () => pnpm(path.join(scratch, 'pnpm'), await program('pnpm'), tarballs()),
     ],
+    ["a node's thread: a deployment of only the files that Vercel's tracer finds", () => traced(scratch, project)],
     [
       "Next.js: the SDK without settings, and a node with the manual's",
       () => next(path.join(scratch, 'next'), tarballs()[0]),
@@ -53,7 +56,7 @@ export function toolChecks({ scratch, project, tarballs }) {
 }
 
 async function runPrograms(cwd, runtime, ...args) {
-  for (const file of ['use.mjs', 'use.cjs']) await runCleanly(runtime, [...args, file], { cwd, env })
+  for (const file of ['use.mjs', 'use.cjs', 'service.mjs']) await runCleanly(runtime, [...args, file], { cwd, env })
 }
 
 async function jestSandbox(cwd) {
@@ -98,6 +101,20 @@ async function pnpm(cwd, program, tarballs) {
   await succeed(program, ['add', '--store-dir', path.join(cwd, 'store'), ...tarballs], inFolder(cwd))
   await runPrograms(cwd, process.execPath)
   await succeed(program, ['exec', 'meshmq', '--version'], inFolder(cwd))
+}
+
+async function traced(scratch, project) {
+  const tracer = path.join(scratch, 'tracer')
+  writeFiles(tracer, { 'package.json': JSON.stringify({ dependencies: TRACER }) })
+  await npmInstall(tracer)
+  const { nodeFileTrace } = createRequire(path.join(tracer, 'package.json'))('@vercel/nft')
+  for (const program of ['service.mjs', 'use.cjs']) {
+    const cwd = path.join(scratch, `traced ${program}`)
+    // Without this option, the tracer overlooks that `require` follows the condition `module-sync` on Node 20 too.
+    const { fileList } = await nodeFileTrace([path.join(project, program)], { base: project, moduleSyncCatchall: true })
+    for (const file of fileList) cpSync(path.join(project, file), path.join(cwd, file))
+    await runCleanly(process.execPath, [program], { cwd })
+  }
 }
 
 /** `next build` runs static routes, and stores their responses. */

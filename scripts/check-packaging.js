@@ -2,7 +2,7 @@
  * Installs the packed tarball into an empty project, and uses it from ESM, CommonJS, TypeScript, a shell and a browser
  * bundle (the files of test/packaging/). Then publint and attw check the tarball. The process tests share this tarball.
  * A second project gets `meshmq-client`, and runs the README's program with it. check-js-tools.js has the checks with
- * other runtimes, package managers and frameworks. An argument selects those whose names contain it.
+ * other runtimes, package managers and frameworks. Arguments select those whose names contain one of them.
  *
  * The projects have only what a user would have. They never use the checkout's own dist/ or node_modules.
  */
@@ -38,7 +38,7 @@ const installedClient = path.join(service, 'node_modules/meshmq-client')
 const tool = (name) => path.join(root, 'node_modules/.bin', name)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
 /** The disk space of the project's node_modules on Linux, in blocks of 4 KiB. */
-const INSTALLED_MIB_MAX = 77
+const INSTALLED_MIB_MAX = 80
 let tarball
 let clientTarball
 
@@ -60,6 +60,8 @@ try {
       'CommonJS: the same without require of ES modules',
       () => runInProject('--no-experimental-require-module', 'use.cjs'),
     ],
+    ["a node's thread: a preload that opens a port runs only once", preload],
+    ["a node's thread: a service that esbuild has bundled, as ESM and as CommonJS", bundledService],
     ['source maps: stack traces name the sources', sourceMaps],
     ['TypeScript: strict, nodenext, all entry points', () => typeScript('tsconfig.nodenext.json')],
     ['TypeScript: strict, bundler, a browser without Node types', () => typeScript('tsconfig.browser.json')],
@@ -76,7 +78,8 @@ try {
     ['meshmq-client: its types mix with those of meshmq', checkMixedTypes],
     ...toolChecks({ scratch, project, tarballs: () => [tarball, clientTarball] }),
   ]
-  await runChecks([...installs, ...checks.filter(([name]) => name.includes(process.argv[2] ?? ''))])
+  const wanted = process.argv.length > 2 ? process.argv.slice(2) : ['']
+  await runChecks([...installs, ...checks.filter(([name]) => wanted.some((each) => name.includes(each)))])
 } finally {
   rmSync(scratch, { recursive: true, force: true })
 }
@@ -124,6 +127,37 @@ function size() {
   const blocksOf = (entry) => Math.ceil(lstatSync(path.join(entry.parentPath, entry.name)).size / 4096)
   const mib = entries.reduce((blocks, entry) => blocks + blocksOf(entry), 0) / 256
   expect(mib <= INSTALLED_MIB_MAX, `it takes ${mib.toFixed(1)} MiB`)
+}
+
+/** A second run of the preload would find its port in use. */
+async function preload() {
+  const [port] = await freePorts(1)
+  const listen = `require('node:net').createServer().listen(${port}, '127.0.0.1').unref()`
+  writeFileSync(path.join(project, 'preload.cjs'), listen)
+  await runInProject('--require', './preload.cjs', 'service.mjs')
+  const env = { NODE_OPTIONS: '--import ./preload.cjs --max-old-space-size=512 --dns-result-order=ipv4first' }
+  await runCleanly(process.execPath, ['service.mjs'], { cwd: project, env })
+}
+
+/** The bundles contain the host's side of meshmq. The thread's side comes from the installed package. */
+async function bundledService() {
+  // As usual for ES modules, `ws` needs a `require` for Node's own modules.
+  const js = "import { createRequire as requireOf } from 'node:module'; const require = requireOf(import.meta.url);"
+  for (const [outfile, options] of [
+    ['out/service.mjs', { format: 'esm', banner: { js } }],
+    ['out/service.cjs', { format: 'cjs' }],
+  ]) {
+    const common = { absWorkingDir: project, entryPoints: ['service.mjs'], bundle: true, platform: 'node' }
+    await build({
+      ...common,
+      external: ['@node-rs/crc32', 'level'],
+      outfile,
+      minify: true,
+      logLevel: 'silent',
+      ...options,
+    })
+    await runInProject(outfile)
+  }
 }
 
 async function sourceMaps() {

@@ -37,7 +37,7 @@ const children = new Set()
 const checks = [
   ['meshmq dev, and the commands that it prints', checkDev],
   ['checkpoints, compaction, stream segments, a kill of all nodes, backups and restores', checkStorage],
-  ['an embedded node with all adapters', checkEmbedded],
+  ['an embedded node on its thread, with all adapters', checkEmbedded],
   ...(isWindows ? [['a node confirms nothing without a sync', checkSync]] : []),
   ['TestMesh', checkTestMesh],
   ['meshmq chaos', checkChaos],
@@ -163,6 +163,9 @@ async function checkEmbedded() {
   let [node, client] = await open()
   await client.queue('jobs').declare()
   await client.queue('jobs').send('kept')
+  // Only a node on its own thread raises the memory alarm by default.
+  assert(node.status({ stateHash: true }).memory.alarmBytes > 0)
+  await assert.rejects(open(), { code: 'DirectoryInUse' })
   await client.close()
   await node.stop()
 
