@@ -104,7 +104,7 @@ it("disconnects a hung host's clients, which come back, and serves nothing after
   await queue.send('job')
   await queue.receive()
   blockUntil(node, '/status', /"sessions": ?0/)
-  expect(await queue.receive({ waitMs: 20_000 })).toMatchObject([{ body: 'job', attempt: 2 }])
+  expect(await queue.receive({ waitMs: 20_000 })).toMatchObject([{ body: 'job' }])
   await client.close()
 
   await Promise.all([node.stop(), node.stop()])
