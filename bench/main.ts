@@ -22,6 +22,7 @@ import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, ty
 import { partitionsWorkload } from './partitions/workload.ts'
 import { measureInRounds } from './protocols/rounds.ts'
 import { redisWorkload } from './redis/workload.ts'
+import { servicesRows } from './services/workload.ts'
 import { sqsWorkload } from './sqs/workload.ts'
 import { formatRows } from './stats/figures.ts'
 import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './stats/system.ts'
@@ -116,7 +117,8 @@ async function* partitionRows(options: BenchOptions, stopped: AbortSignal): Asyn
 }
 
 async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: AbortSignal): AsyncGenerator<Row> {
-  if (isProtocol(name))
+  if (name === 'services') yield* tryRows(name, () => servicesRows(options, stopped), stopped)
+  else if (isProtocol(name))
     yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
   else if (name === 'partitions') yield* tryRows(name, () => partitionRows(options, stopped), stopped)
   else if (name === 'offload') yield* tryRows(name, () => offloadRows(options, stopped), stopped)

@@ -34,6 +34,7 @@ const aliases = {
   frameworks: 'W28',
   'large-scripts': 'W29',
   start: 'W30',
+  services: 'W31',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -62,6 +63,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'frameworks',
   'large-scripts',
   'start',
+  'services',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -90,6 +92,7 @@ const protocolPeers = {
   jobs: ['redis', 'redis-everysec'],
   frameworks: ['redis', 'redis-everysec'],
   'large-scripts': ['redis', 'redis-everysec'],
+  services: ['nats'],
 } as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]

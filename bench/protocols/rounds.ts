@@ -30,7 +30,7 @@ export interface Load {
 }
 
 export interface ProtocolWorkload {
-  readonly protocol: ProtocolName
+  readonly protocol: Exclude<ProtocolName, 'services'>
   readonly startPeer: StartPeer
   readonly loads: readonly Load[]
 }
@@ -52,10 +52,7 @@ export async function* measureInRounds(
   options: BenchOptions,
   stopped: AbortSignal,
 ): AsyncGenerator<Row> {
-  // A text must begin at a word, so that SET does not select HSET.
-  const isChosen = ({ name }: Load) => options.only.some((text) => ` ${name.replaceAll(',', '')}`.includes(` ${text}`))
-  const chosen = options.only.length === 0 ? loads : loads.filter(isChosen)
-  if (chosen.length === 0) throw new Error(`--only matches none of: ${loads.map(({ name }) => name).join('; ')}`)
+  const chosen = chooseLoads(loads, options)
   const servers = new Map<string, Server>()
   try {
     await startServers(protocol, options, startPeer, servers)
@@ -83,6 +80,18 @@ export async function* measureInRounds(
   } finally {
     await Promise.all(Array.from(servers.values(), (server) => server.stop()))
   }
+}
+
+/** The loads that `--only` selects. Throws if there is none. */
+export function chooseLoads<T extends { readonly name: string }>(
+  loads: readonly T[],
+  { only }: BenchOptions,
+): readonly T[] {
+  // A text must begin at a word, so that SET does not select HSET.
+  const isChosen = ({ name }: T) => only.some((text) => ` ${name.replaceAll(',', '')}`.includes(` ${text}`))
+  const chosen = only.length === 0 ? loads : loads.filter(isChosen)
+  if (chosen.length === 0) throw new Error(`--only matches none of: ${loads.map(({ name }) => name).join('; ')}`)
+  return chosen
 }
 
 class Rounds {

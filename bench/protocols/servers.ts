@@ -24,7 +24,7 @@ export type StartPeer = (name: ContenderName, options: BenchOptions) => Promise<
 
 /** Starts meshmq and then each peer, and adds them to `servers` by name. The caller stops them, also after a failure. */
 export async function startServers(
-  protocol: ProtocolName,
+  protocol: Exclude<ProtocolName, 'services'>,
   options: BenchOptions,
   startPeer: StartPeer,
   servers: Map<string, Server>,
@@ -37,7 +37,7 @@ export async function startServers(
   }
 }
 
-async function startMeshmq(workload: ProtocolName, options: BenchOptions): Promise<Server> {
+async function startMeshmq(workload: Exclude<ProtocolName, 'services'>, options: BenchOptions): Promise<Server> {
   const protocol = workload === 'frameworks' || workload === 'large-scripts' ? 'redis' : workload
   const startedMs = performance.now()
   const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol })

@@ -1,5 +1,6 @@
 /** The process of one role: `main.ts ROLE PARAMS-AS-JSON`. The benchmark controls it over the IPC channel. */
 
+import { serviceCaller, serviceInstance } from '../services/roles.ts'
 import { backlogReader } from './backlog-reader.ts'
 import { closedLoop } from './closed-loop.ts'
 import { consumer } from './consumer.ts'
@@ -8,7 +9,6 @@ import { failoverPublisher } from './failover-publisher.ts'
 import type { ClientSample } from './interval.ts'
 import { pacedConsumer } from './paced-consumer.ts'
 import { pacedPublisher } from './paced-publisher.ts'
-import type { PublishFigures } from './publish-run.ts'
 import { publisher } from './publisher.ts'
 import { replayer } from './replayer.ts'
 import { requester } from './requester.ts'
@@ -24,6 +24,8 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
   closedLoop,
   requester,
   responder,
+  serviceCaller,
+  serviceInstance,
   sliceRunner,
   failoverPublisher,
   pacedPublisher,
@@ -36,7 +38,7 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
 export type FromRole =
   | { readonly ready: true }
   | { readonly sample: ClientSample }
-  | { readonly slice: PublishFigures }
+  | { readonly slice: object }
   | { readonly result: unknown }
   | { readonly error: string }
 export type ToRole = 'go' | 'stop' | 'sample' | 'slice'
@@ -57,7 +59,7 @@ function roleControl(): RoleControl {
       if (message === 'sample') void send({ sample: take() })
     })
   }
-  const onSlice = (take: () => Promise<PublishFigures>) => {
+  const onSlice = (take: () => Promise<object>) => {
     process.on('message', (message) => {
       if (message === 'slice') void take().then((slice) => send({ slice }))
     })

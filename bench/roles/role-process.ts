@@ -72,7 +72,7 @@ export class RoleProcess<K extends RoleName> {
   }
 
   /** Runs the role for one time slice. Rejects if the role has ended. */
-  slice(): Promise<PublishFigures> {
+  slice<T = PublishFigures>(): Promise<T> {
     return this.#request('slice')
   }
 

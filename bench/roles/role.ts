@@ -1,6 +1,5 @@
 /** Code that all roles share: their control and the message bodies. */
 import type { ClientSample } from './interval.ts'
-import type { PublishFigures } from './publish-run.ts'
 
 export interface RoleControl {
   /** The role calls this when it is connected and set up, so that others can start. */
@@ -10,7 +9,7 @@ export interface RoleControl {
   /** Calls `take` whenever the benchmark requests the figures since the previous sample. */
   sampled(take: () => ClientSample): void
   /** Calls `take` whenever the benchmark gives the role a time slice. */
-  onSlice(take: () => Promise<PublishFigures>): void
+  onSlice(take: () => Promise<object>): void
 }
 
 /** The time before anything is counted. Meanwhile code is compiled, and connections reach their full speed. */

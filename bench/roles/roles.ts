@@ -1,5 +1,6 @@
 /** The roles by name, with their parameters and results. */
 
+import type { CallerParams, InstanceParams } from '../services/roles.ts'
 import type { BacklogReaderParams, BacklogReaderResult } from './backlog-reader.ts'
 import type { ClosedLoopParams, ClosedLoopResult } from './closed-loop.ts'
 import type { ConsumerParams, ConsumerResult } from './consumer.ts'
@@ -22,6 +23,8 @@ export interface Roles {
   readonly closedLoop: { params: ClosedLoopParams; result: ClosedLoopResult }
   readonly requester: { params: RequesterParams; result: PublisherResult }
   readonly responder: { params: ResponderParams; result: ResponderResult }
+  readonly serviceCaller: { params: CallerParams; result: null }
+  readonly serviceInstance: { params: InstanceParams; result: null }
   readonly sliceRunner: { params: SliceRunnerParams; result: null }
   readonly failoverPublisher: { params: FailoverParams; result: FailoverResult }
   readonly pacedPublisher: { params: PacedPublisherParams; result: PacedPublisherResult }
