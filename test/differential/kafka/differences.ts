@@ -10,6 +10,7 @@ import { CLOCK_TIME, listOffsets, readPartition } from './partitions.ts'
 import { produce } from './produce.ts'
 import type { Side } from './side.ts'
 import { PLACES, type Step, TOPICS } from './step.ts'
+import { exceedsMajority } from './topics.ts'
 import { isTransactional } from './transactions.ts'
 
 export interface Answers {
@@ -88,6 +89,10 @@ export const differences: readonly Difference[] = [
       const { producer = '', outsideTransaction = false, epoch } = produce.argsOf(step) ?? {}
       return isTransactional(producer) && outsideTransaction && epoch !== undefined
     },
+  },
+  {
+    title: 'A majority of the voters stores each confirmed record, so a higher `min.insync.replicas` is refused',
+    excludes: exceedsMajority,
   },
   {
     // Kafka takes the empty id for offsets.

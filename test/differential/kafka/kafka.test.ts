@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { KAFKA, portOf } from '../../adapters/kafka/cluster.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { freePorts } from '../../support/place.ts'
@@ -10,8 +11,9 @@ import { consumerProtocolCases, runCase } from './consumer-protocol.ts'
 import { differences } from './differences.ts'
 import { drawSteps } from './draw.ts'
 import { Side } from './side.ts'
+import { show } from './step.ts'
 import { surveyBroker } from './tools.ts'
-import { surveyConfigs } from './topics.ts'
+import { ABOVE_MAJORITY, surveyConfigs } from './topics.ts'
 
 let kafka: Kafka
 let mesh: LoopbackMesh
@@ -34,8 +36,9 @@ it('topic configs have the names, types, defaults and ranges that they have in K
   const sides = [kafka, { port: portOf(mesh) }].map((broker) => new Side(broker, 'survey-', 0))
   const [expected, found] = await Promise.all(sides.map(surveyConfigs))
   await Promise.all(sides.map((side) => side.close()))
+  const refused = Object.fromEntries(ABOVE_MAJORITY.map((config) => [show(config), Code.invalidConfig]))
   // meshmq syncs every record.
-  expect(found).toEqual({ ...expected, 'flush.messages': '5 1' })
+  expect(found).toEqual({ ...expected, ...refused, 'flush.messages': '5 1' })
 })
 
 it.for(Object.keys(consumerProtocolCases))('group.protocol=consumer: %s', { timeout: 300_000 }, async (name) => {

@@ -2,7 +2,7 @@
 import { settings } from '../../../node/adapters/kafka/topics/settings.ts'
 import type { Random } from '../../support/random.ts'
 import type { Side } from './side.ts'
-import { kind, rarely, show, some, TOPICS } from './step.ts'
+import { kind, rarely, type Step, show, some, TOPICS } from './step.ts'
 
 const TOPIC_RESOURCE = 2
 const TOPIC_SOURCE = 1
@@ -33,6 +33,17 @@ function drawConfig(random: Random): Config {
   }
   const name = random.pick(Object.keys(effective))
   return [name, random.pick(effective[name]!)]
+}
+
+/** The drawn values of `min.insync.replicas` that exceed the majority of three nodes. */
+export const ABOVE_MAJORITY = VALUES.filter((value) => Number(value) > 2).map((value) => ({
+  name: 'min.insync.replicas',
+  value,
+}))
+
+export function exceedsMajority(step: Step): boolean {
+  const { configs = [] } = createTopic.argsOf(step) ?? alterConfigs.argsOf(step) ?? changeConfigs.argsOf(step) ?? {}
+  return configs.some(([name, value]) => ABOVE_MAJORITY.some((each) => each.name === name && each.value === value))
 }
 
 function drawTopic(random: Random): string {

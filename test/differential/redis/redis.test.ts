@@ -72,12 +72,13 @@ it.for(seeds(300))('meshmq answers as Redis does, seed %i', async (seed) => {
   const random = new Random(seed)
   const draw = new Draw(random, prefix, sides[0]!.generatedIds, hasSegments ? limits.segmentBytesMin / 4 : 0)
   const streams = STREAMS.map((name) => prefix + name)
+  // Redis creates the streams, since DEL, EXPIRE and SCAN spare those of the SDK.
+  await run(streams.map((name) => ['XGROUP', 'CREATE', name, 'g', '0', 'MKSTREAM']))
   if (hasSegments) {
     const client = await mesh().client('n1')
     const settings = { retention: 'forever', segmentBytes: limits.segmentBytesMin } as const
     for (const name of streams) await client.stream(name).declare(settings)
   }
-  await run(streams.map((name) => ['XGROUP', 'CREATE', name, 'g', '0', 'MKSTREAM']))
   for (let i = 0; i < BATCHES; i++) {
     await run(draw.batch(), draw.spoiled)
     if (random.chance(0.8)) continue
