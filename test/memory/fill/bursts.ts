@@ -173,6 +173,27 @@ export const sqs: Record<string, Burst> = {
       }
     })
   },
+  '120 long polls that one publish of 1 MB ends': async (node) => {
+    const client = node.sqs(120)
+    // One character beyond Latin-1 doubles the size of a string in the heap.
+    const body = '€'.padEnd(MB, 'a')
+    const queues = await times(120, async (i) => {
+      const { QueueUrl } = await client.createQueue({ QueueName: `q${i}` })
+      await node.client.queue(`q${i}`).bind('news')
+      return QueueUrl
+    })
+    const poll = async (QueueUrl: string | undefined): Promise<boolean> => {
+      const { Messages } = await client.receiveMessage({ QueueUrl, WaitTimeSeconds: 20 })
+      return Messages === undefined ? await poll(QueueUrl) : Messages[0]!.Body === body
+    }
+    const publish = async () => {
+      const consumers = () => times(120, (i) => node.client.queue(`q${i}`).consumers())
+      await node.until('all polls wait', async () => (await consumers()).every(({ length }) => length === 1))
+      await node.client.publish('news', body, patient)
+    }
+    const [areEqual] = await Promise.all([Promise.all(queues.map(poll)), publish()])
+    expect(areEqual).not.toContain(false)
+  },
 }
 
 function redisClients(node: SmallNode, count: number, act: (client: Redis) => Promise<unknown>) {

@@ -69,7 +69,13 @@ export const receiveMessage = operation({
     if (all.length === 0) return {}
     call.beforeResponse = (isSent) => finish(call, options, all, isSent)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
-    return { Messages: all.map((received) => messageOf(call, queue.name, received, system, MessageAttributeNames)) }
+    return {
+      // The bodies become strings only while the response is encoded. Otherwise all receives that one log entry ends
+      // would hold theirs in the heap at the same time.
+      get Messages() {
+        return all.map((received) => messageOf(call, queue.name, received, system, MessageAttributeNames))
+      },
+    }
   },
 })
 
