@@ -1,6 +1,7 @@
 /**
- * `meshmq completion`: shell completion of commands, options, and names of queues and streams. The shell scripts call the
- * hidden command `completion words`, which reads the command definitions, so an installed script never becomes outdated.
+ * `meshmq completion`: shell completion of commands, options, and names of queues, streams and services. The shell scripts
+ * call the hidden command `completion words`, which reads the command definitions, so an installed script never
+ * becomes outdated.
  */
 import { type Argument, type Command, type Option, Argument as Positional } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from './connect/connect.ts'
@@ -11,6 +12,9 @@ type Word = readonly [word: string, meaning: string]
 /** Matches the help texts of the arguments and options whose value is a queue name. */
 const OF_QUEUE = /^name of (the|the other|a) queue|<queue>|--queue </
 const OF_STREAM = /^name of the (?:stream|store)/
+const OF_SERVICE = /^topic of a service/
+/** A topic without wildcards, and without characters that a shell would interpret. */
+const PLAIN_TOPIC = /^[\p{L}\p{N}_.:/@-]+$/u
 const QUEUES_MAX = 100
 /** This wait is short, because the shell blocks meanwhile and the cluster may be unreachable. */
 const NAMES_WAIT_MS = 1_000
@@ -50,7 +54,7 @@ complete -c meshmq -f -a '(__meshmq_words)'`,
 export function addCompletionCommand(program: Command): void {
   const completion = program
     .command('completion')
-    .description('print a script for shell completion of commands, options, and names of queues and streams')
+    .description('print a script for shell completion of commands, options, and names of queues, streams and services')
     .addArgument(new Positional('<shell>', 'your shell').choices(Object.keys(scripts)))
     .action((shell: keyof typeof scripts) => printLine(scripts[shell]))
   completion.addHelpText(
@@ -113,12 +117,20 @@ async function valuesOf(value: Argument | Option, typed: string, options: Sessio
   if (value.argChoices !== undefined) return value.argChoices.map((choice): Word => [choice, ''])
   const helpText = 'flags' in value ? `${value.description} ${value.flags}` : value.description
   if (OF_STREAM.test(helpText)) return unlessLate(streamNames(options))
+  if (OF_SERVICE.test(helpText)) return unlessLate(topicsWith(typed, options))
   return OF_QUEUE.test(helpText) ? unlessLate(queuesWith(typed, options)) : []
 }
 
 async function queuesWith(typed: string, options: SessionOptions): Promise<Word[]> {
   const page = await withClient(options, (client) => client.admin.queuePage({ search: typed, limit: QUEUES_MAX }))
   return page.queues.map(({ queue, ready }): Word => [queue, `${ready} ready`])
+}
+
+/** Asks only for the topics below the words typed so far, since the user may not be allowed to list others. */
+async function topicsWith(typed: string, options: SessionOptions): Promise<Word[]> {
+  const responders = await withClient(options, (client) => client.responders(typed.replace(/[^.]*$/, '#')))
+  const topics = new Set(responders.flatMap(({ topics }) => topics.filter((topic) => PLAIN_TOPIC.test(topic))))
+  return [...topics].sort().map((topic): Word => [topic, ''])
 }
 
 async function streamNames(options: SessionOptions): Promise<Word[]> {

@@ -21,6 +21,7 @@ import { addLimitCommands } from './cluster/limit.ts'
 import { addProtectCommands } from './cluster/protect.ts'
 import { addRedisCommands } from './cluster/redis.ts'
 import { addRestoreCommand } from './cluster/restore.ts'
+import { addServicesCommand } from './cluster/services.ts'
 import { addUsageCommand } from './cluster/usage.ts'
 import { addUserCommands } from './cluster/user.ts'
 import { addCompletionCommand } from './completion.ts'
@@ -37,6 +38,7 @@ import { addFindCommand } from './messages/find.ts'
 import { addPublishCommand } from './messages/publish.ts'
 import { addReplyCommand } from './messages/reply.ts'
 import { addRequestCommand } from './messages/request.ts'
+import { addRespondersCommand } from './messages/responders.ts'
 import { addSubscribeCommand } from './messages/subscribe.ts'
 import { addMigrateCommand } from './migrate/command.ts'
 import { nameSources, nameSourcesOfUncaught } from './process/stack-traces.ts'
@@ -88,6 +90,7 @@ function createProgram(): Command {
   addSubscribeCommand(program)
   addRequestCommand(program)
   addReplyCommand(program)
+  addRespondersCommand(program)
   program.commandsGroup('Queues and jobs:')
   addQueueCommands(program)
   addMessageCommands(program)
@@ -111,6 +114,7 @@ function createProgram(): Command {
   addTopCommand(program)
   addCheckCommands(program)
   addConnectionsCommand(program)
+  addServicesCommand(program)
   addUserCommands(program)
   addUsageCommand(program)
   addLimitCommands(program)

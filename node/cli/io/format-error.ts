@@ -6,6 +6,7 @@
  */
 import { errorText } from '../../../wire/error-text.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { jsonOf } from './output.ts'
 
 /** How many causes are followed. The limit also ends a circular chain. */
 const CAUSES_MAX = 5
@@ -27,7 +28,15 @@ export function explain(error: unknown): string {
     if (!text.includes(words)) text += `: because ${words}`
     cause = cause instanceof Error ? cause.cause : undefined
   }
-  return text
+  const { code, data } = thrownBy(error) ?? {}
+  const details = Object.entries({ code, data }).filter(([, value]) => value !== undefined)
+  if (details.length === 0) return text
+  return `${text} (${details.map(([name, value]) => `${name} ${jsonOf(value)}`).join(', ')})`
+}
+
+/** Returns the error that a responder's handler has thrown, if that is why a request has failed. */
+export function thrownBy(error: unknown): (Error & { readonly code?: unknown; readonly data?: unknown }) | undefined {
+  return error instanceof MeshError && error.code === 'Remote' && error.cause instanceof Error ? error.cause : undefined
 }
 
 function systemCodeOf(error: Error): string | undefined {

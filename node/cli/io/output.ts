@@ -118,6 +118,6 @@ export function formatBody(body: unknown): string {
   return typeof body === 'string' ? body : jsonOf(body)
 }
 
-function jsonOf(value: unknown): string {
+export function jsonOf(value: unknown): string {
   return restoreDigits(JSON.stringify(value, jsonReplacer) ?? 'undefined')
 }

@@ -4,6 +4,13 @@
 export const Outcome = { answered: 0, failed: 1, timeout: 2, overloaded: 3, lost: 4, cancelled: 5 } as const
 export type Outcome = (typeof Outcome)[keyof typeof Outcome]
 
+/** The outcomes that count as errors of a service. A cancellation is the caller's choice. */
+export const errorOutcomes = ['failed', 'timeout', 'overloaded', 'lost'] as const
+
+export function errorsOf(figures: Readonly<Record<(typeof errorOutcomes)[number], number>>): number {
+  return sumOf(errorOutcomes.map((name) => figures[name]))
+}
+
 const FIRST_BOUND_MS = 0.25
 /** The upper bounds of the latency buckets, each twice the last. One more bucket has all longer latencies. */
 export const LATENCY_BOUNDS_MS: readonly number[] = Array.from({ length: 18 }, (_, i) => FIRST_BOUND_MS * 2 ** i)
