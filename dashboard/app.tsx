@@ -23,6 +23,7 @@ import { Redis } from './pages/redis.tsx'
 import { RedisKeyPage } from './pages/redis-key.tsx'
 import { SchedulePage } from './pages/schedule.tsx'
 import { Schedules } from './pages/schedules.tsx'
+import { Services } from './pages/services.tsx'
 import { StreamPage } from './pages/stream.tsx'
 import { Streams } from './pages/streams.tsx'
 import { UserPage } from './pages/user.tsx'
@@ -62,6 +63,7 @@ const pages: readonly Page[] = [
     View: Schedules,
     One: SchedulePage,
   },
+  { path: 'services', title: 'Services', needs: ['observe'], View: Services },
   { path: 'exchanges', title: 'Exchanges', needs: ['observe', 'read'], View: Exchanges, One: ExchangePage },
   { path: 'virtual-hosts', title: 'Virtual hosts', needs: ['observe'], View: VirtualHosts },
   { path: 'redis', title: 'Redis', needs: ['observe', 'read'], View: Redis, One: RedisKeyPage },

@@ -17,6 +17,7 @@ export function count(value: number): string {
 /** Formats a rate in messages per second, with one decimal place below 100. */
 export function rate(value: number | undefined): string {
   if (value === undefined) return '–'
+  if (value > 0 && value < 0.05) return '< 0.1'
   return value === 0 || value >= 100 ? whole.format(value) : tenths.format(value)
 }
 
@@ -28,6 +29,11 @@ export function duration(ms: number | undefined): string {
   if (ms < HOUR) return parts(ms, MINUTE, 'min', SECOND, 's')
   if (ms < DAY) return parts(ms, HOUR, 'h', MINUTE, 'min')
   return parts(ms, DAY, 'd', HOUR, 'h')
+}
+
+/** Formats a latency in milliseconds, whatever its size, with one decimal place below 100. */
+export function latency(ms: number | undefined): string {
+  return ms === undefined ? '–' : `${(ms >= 100 ? whole : tenths).format(ms)} ms`
 }
 
 function parts(ms: number, large: number, largeName: string, small: number, smallName: string): string {

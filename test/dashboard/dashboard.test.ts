@@ -207,6 +207,7 @@ describe('The layout of the pages', () => {
     await client.queue(LONG).send(LONG)
     await client.queue(LONG).send(LONG, { delayMs: 3_600_000 })
     await client.queue(LONG).bind(LONG)
+    await client.respond(LONG, () => 1)
     await client.schedule(LONG, { cron: '@yearly' }, { queue: LONG, body: LONG })
     await client.admin.addVirtualHost(LONG.slice(0, 100))
     await RawClient.of(client).command({ type: 'declareExchange', exchange: LONG, kind: 'direct' })
@@ -233,6 +234,7 @@ describe('The layout of the pages', () => {
       ['dead-letters', 'Dead letters', page.locator('.excerpt')],
       ['schedules', 'Schedules', cell],
       [`schedules/${LONG}`, `${LONG} · Schedules`, page.locator('pre')],
+      [`services?open=${LONG}`, 'Services', page.locator('.nested')],
       ['exchanges', 'Exchanges', cell],
       [`exchanges/${LONG}`, `${LONG} · Exchanges`, cell],
       ['virtual-hosts', 'Virtual hosts', cell],
