@@ -154,6 +154,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The cluster {{ $labels.job }} takes {{ $value | humanizeDuration }} to confirm a publish.'
+      - alert: MeshmqRequestsFail
+        expr: >
+          sum by (job, pattern) (rate(meshmq_requests_total{outcome!~"answered|cancelled"}[5m]))
+          / sum by (job, pattern) (rate(meshmq_requests_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests to {{ or $labels.pattern "the other patterns" }} fail.'
+      - alert: MeshmqNoResponders
+        # A short window, so that one restart of a service does not keep the condition true for five minutes.
+        expr: sum by (job) (rate(meshmq_requests_without_responder_total[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Requests in the cluster {{ $labels.job }} keep finding no responder.'
       - alert: MeshmqHandlersFail
         expr: >
           max by (job) (rate(meshmq_messages_failed_total[5m]))

@@ -43,7 +43,7 @@ export async function startMonitoredMesh() {
   return { mesh, client }
 }
 
-/** Returns a scrape of the leader of such nodes. They also have a queue with a message, a dead letter, a quota and a failing script. */
+/** Returns a scrape of the leader of such nodes. They also have a queue with a message, a dead letter, services, a quota and a failing script. */
 export async function scrapeNode(): Promise<string> {
   const { mesh, client } = await startMonitoredMesh()
   const jobs = client.queue('jobs')
@@ -52,6 +52,9 @@ export async function scrapeNode(): Promise<string> {
   const [message] = await jobs.receive()
   await message!.reject()
   await jobs.send('waits')
+  // One pattern more than have series of their own.
+  await Promise.all(Array.from({ length: 201 }, (_, i) => client.respond(`price."${i}\\`, () => 1)))
+  await client.request('price."0\\', 0)
   await client.admin.setLimit('redisScriptUnits', 100_000)
   for (let i = 0; i < 2; i++) await expect(redisAt(mesh).eval('while true do end', 1, 'key')).rejects.toThrow('OOM')
   const leader = mesh.url(await mesh.leader())

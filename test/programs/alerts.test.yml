@@ -494,3 +494,25 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
             exp_annotations: { summary: 'The last backup of the cluster orders was 1d 13h 0m 0s ago.' }
+  - interval: 1m
+    input_series:
+      - { series: 'meshmq_requests_total{job="orders",instance="n1",pattern="price",outcome="answered"}', values: '0+90x30' }
+      - { series: 'meshmq_requests_total{job="orders",instance="n2",pattern="price",outcome="timeout"}', values: '0+10x30' }
+      - { series: 'meshmq_requests_total{job="orders",instance="n1",others="true",outcome="failed"}', values: '0+10x30' }
+      - { series: 'meshmq_requests_total{job="orders",instance="n1",pattern="tail",outcome="cancelled"}', values: '0+10x30' }
+      - { series: 'meshmq_requests_without_responder_total{job="orders",instance="n1"}', values: '0+1x30' }
+      # A service was away for a moment.
+      - { series: 'meshmq_requests_without_responder_total{job="restart",instance="n1"}', values: '0x14 50 90x14' }
+    alert_rule_test:
+      - alertname: MeshmqRequestsFail
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, pattern: price }
+            exp_annotations: { summary: '10% of the requests to price fail.' }
+          - exp_labels: { severity: warning, job: orders }
+            exp_annotations: { summary: '100% of the requests to the other patterns fail.' }
+      - alertname: MeshmqNoResponders
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders }
+            exp_annotations: { summary: 'Requests in the cluster orders keep finding no responder.' }
