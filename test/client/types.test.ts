@@ -59,6 +59,33 @@ describe('the compiler', () => {
     expectTypeOf(use).returns.resolves.toEqualTypeOf<{ price: number; currency: string }>()
   })
 
+  it('checks what a handler yields, and types the chunks and the results of requestAll', () => {
+    const use = async (client: Client) => {
+      await client.respond(price, async function* ({ body }) {
+        yield { price: body.sku }
+        yield reply({ price: 3 }, { headers: { a: 1 } })
+      })
+      // @ts-expect-error: a price is a number
+      await client.respond(price, async function* () {
+        yield { price: 3 }
+        yield { price: 'three' }
+      })
+      // @ts-expect-error: the same within `reply`
+      await client.respond(price, async function* () {
+        yield reply({ cost: 3 })
+      })
+      // @ts-expect-error: a sku is a number
+      client.requestStream(price, { sku: 'seven' })
+      // @ts-expect-error: likewise
+      await client.requestAll(price, { sku: 'seven' })
+      for await (const { body } of client.requestStream(price, { sku: 7 }))
+        expectTypeOf(body).toEqualTypeOf<z.output<typeof Answer>>()
+      for (const result of await client.requestAll(price, { sku: 7 }))
+        if (result.status === 'fulfilled') expectTypeOf(result.value.body).toEqualTypeOf<z.output<typeof Answer>>()
+    }
+    expectTypeOf(use).toBeFunction()
+  })
+
   it('checks the bodies of transactions and batches', () => {
     const use = async (client: Client) => {
       const [asks, answers] = [client.queue<{ sku: number }>('asks'), client.queue('answers', Answer)]

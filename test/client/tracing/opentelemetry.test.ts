@@ -88,6 +88,60 @@ it('has one trace from a publish through its handler to what that publishes and 
   })
 })
 
+const idOf = (span: ReadableSpan | undefined) => span!.spanContext().spanId
+const named = (name: string) => exporter.getFinishedSpans().filter((span) => span.name === name)
+
+it.each([
+  ['completes', [undefined, undefined]],
+  ['throws', ['Remote', 'RangeError']],
+  ['is left', [undefined, undefined]],
+])('has spans at both ends that last as long as a stream that %s', async (end, errors) => {
+  const client = await mesh.connect({ telemetry: openTelemetry(), logger: false })
+  let goOn = () => {}
+  await client.respond('words', async function* () {
+    yield 1
+    await new Promise<void>((resolve) => (goOn = resolve))
+    trace.getTracer('a service').startSpan('read a page').end()
+    yield 2
+    if (end === 'throws') throw new RangeError('no more')
+  })
+  const stream = client.requestStream('words', 0)
+  await stream.next()
+  await mesh.advance(100)
+  expect(spans()).toEqual({})
+  if (end === 'is left') await stream.return!()
+  await mesh.advance(1)
+  goOn()
+  await stream.next()
+  await stream.next().catch(() => {})
+  await mesh.settled()
+  const { 'request words': asked, 'process words': processed, 'read a page': inner } = spans()
+  expect([processed, inner].map((span) => span?.parentSpanContext?.spanId)).toEqual([idOf(asked), idOf(processed)])
+  expect([asked, processed].map((span) => span!.attributes['error.type'])).toEqual(errors)
+})
+
+it.each([
+  ['requestAll', 'respond', 'request'],
+  ['broadcast', 'listen', 'broadcast'],
+] as const)('has one span for %s, with a child for each handler of %s', async (send, receive, operation) => {
+  const client = await mesh.connect({ telemetry: openTelemetry(), logger: false })
+  const handle = (handler: () => unknown) =>
+    receive === 'respond' ? client.respond('cache', handler) : client.listen('cache', handler)
+  await handle(async () => {
+    await Promise.resolve()
+    trace.getTracer('a service').startSpan('clear').end()
+  })
+  await handle(() => Promise.reject(new RangeError('no')))
+  await (send === 'requestAll' ? client.requestAll('cache', 0) : client.broadcast('cache', 0))
+  await mesh.settled()
+  const [sent, ...more] = named(`${operation} cache`)
+  const handlers = named('process cache')
+  expect(more).toEqual([])
+  expect(handlers.map((span) => span.parentSpanContext?.spanId)).toEqual([idOf(sent), idOf(sent)])
+  expect(handlers.flatMap(({ attributes }) => attributes['error.type'] ?? [])).toEqual(['RangeError'])
+  expect(handlers.map(idOf)).toContain(spans().clear!.parentSpanContext?.spanId)
+})
+
 it('shows errors of handlers and of publishes', async () => {
   const client = await mesh.connect({ telemetry: openTelemetry(), logger: false })
   await client.subscribe('jobs', ({ attempt }) => {
