@@ -19,6 +19,7 @@ export function embeddedNodeOf(node: Node) {
     connect: (options?: Omit<ConnectOptions, 'servers'>) => node.connect(options),
     status: (wants?: { readonly stateHash?: boolean }) => node.status(wants),
     stop: () => node.stop(),
+    leave: () => node.leave(),
     failed: node.failed,
   }
 }

@@ -79,8 +79,14 @@ export interface MeshNode {
    */
   stop(): Promise<void>
   /**
-   * Rejects when the node has stopped itself after a disk failure, corruption, a full heap or a violated invariant. An
-   * unhandled rejection ends the process. Never resolves.
+   * Removes this node from its cluster for good, and then stops it. Its directory never joins by itself again. Rejects
+   * with MeshError, and the node keeps running: `Precondition` if the quorum or the only copy of a stream's pages would
+   * be at risk, and `NoQuorum` if no leader has confirmed the removal within 30 seconds.
+   */
+  leave(): Promise<void>
+  /**
+   * Rejects when the node has stopped itself after a disk failure, corruption, a full heap or a violated invariant, or
+   * because the cluster has removed it. An unhandled rejection ends the process. Never resolves.
    */
   readonly failed: Promise<never>
 }

@@ -27,7 +27,7 @@ import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
 import { S3Client } from './bucket/s3/client.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
-import { type BaseNodeOptions, type NodeConfig, parseNodeOptions } from './config/config.ts'
+import { type BaseNodeOptions, foundersOf, type NodeConfig, parseNodeOptions } from './config/config.ts'
 import { connectionTimersOf } from './config/peer-timeout.ts'
 import { logStart } from './config/startup-warnings.ts'
 import { GROUP, NodeCore } from './core/core.ts'
@@ -78,6 +78,8 @@ export interface NodeExtras<List extends AdapterList> {
   readonly claimLockFile?: LevelStoreOptions['claimLockFile']
   /** The protocol adapters that the options can enable. Default: those of node/adapters/list.ts. */
   readonly adapters?: List
+  /** Whether the node keeps running after its removal, so that an operator can add it again. Default: it fails. */
+  readonly outlivesRemoval?: boolean
 }
 
 interface NodeParts {
@@ -92,6 +94,7 @@ interface NodeParts {
   readonly repeatedLines: RepeatedLines
   readonly certificates: Certificates | undefined
   readonly adapters: AdapterList
+  readonly failsWhenRemoved: boolean
 }
 
 export class Node {
@@ -176,7 +179,7 @@ export class Node {
       openStore: (directory) =>
         LevelStore.open({ files, directory, onFailure, shortageRetry, claimLockFile: extras.claimLockFile }),
       group: GROUP,
-      alone: Object.keys(config.cluster).length === 1,
+      alone: foundersOf(config).length === 1,
       segmentBytes: config.segmentBytes,
       generateIncarnation: nanoid,
       wallNow: Date.now,
@@ -200,6 +203,7 @@ export class Node {
         repeatedLines,
         certificates,
         adapters,
+        failsWhenRemoved: extras.outlivesRemoval !== true,
       }
       node = new Node(parts)
       await node.#listen()
@@ -256,6 +260,7 @@ export class Node {
           random: Math.random,
         }),
       ownToken: this.#ownToken,
+      failsWhenRemoved: parts.failsWhenRemoved,
       fetchDocument,
       isWriteStalled: () => this.#stallDetector.isStalled,
       memoryBytes: () => process.memoryUsage.rss(),
@@ -274,6 +279,7 @@ export class Node {
       config,
       replica: this.#core.replica,
       founded: storage.identity.founded,
+      ids: () => this.#core.addresses.ids(),
       connected: (member) => this.#mesh.connected(member),
       directoriesOf: (member) => this.#mesh.identities(member),
       newestMembership: () => this.#core.replica.driver.status().membership,
@@ -324,18 +330,18 @@ export class Node {
   }
 
   #makeMesh(): Mesh {
-    const { id, cluster, clusterName, dataDir, secret, logger, peerBufferBytesMax } = this.config
+    const { advertise, clusterName, dataDir, secret, logger, peerBufferBytesMax } = this.config
     const versions = () => this.#core.machineUpgrade.versions
     return new Mesh({
       cluster: clusterName,
       secret,
-      self: selfOf(this.#storage.identity, `${cluster[id]}, ${dataDir}`, versions),
+      self: selfOf(this.#storage.identity, `${advertise ?? 'no address'}, ${dataDir}`, versions, advertise),
       group: GROUP,
       clock: systemClock,
       random: Math.random,
       dial: (url: string, timeoutMs: number, to: DialHandlers) =>
         dialPeer(url, timeoutMs, to, { clocks: this.#clocks, tls: this.#certificates }),
-      peers: new Map(Object.entries(cluster).filter(([peer]) => peer !== id)),
+      peers: new Map(),
       logger,
       bufferBytesMax: peerBufferBytesMax,
       ...connectionTimersOf(this.config),
@@ -404,10 +410,9 @@ export class Node {
   }
 
   #clusterControl(): ClusterControl {
-    const { cluster } = this.config
     return {
       run: (operation) => this.#core.operations.run(operation),
-      urlOf: (id) => (Object.hasOwn(cluster, id) ? cluster[id] : undefined),
+      urlOf: (id) => this.#core.addresses.urlOf(id),
     }
   }
 
@@ -462,6 +467,12 @@ export class Node {
     return this.#stopped
   }
 
+  /** Has the cluster remove this node, and then stops it. Rejects with MeshError, and the node then keeps running. */
+  async leave(): Promise<void> {
+    await this.#core.roster.own.leave()
+    await this.stop()
+  }
+
   async #listen(): Promise<void> {
     await this.#descriptors.start()
     for (const listener of this.#listeners) await listener.start(this.#port)
@@ -486,8 +497,15 @@ export class Node {
   }
 }
 
-async function openCertificates({ cluster, id, logger, tls }: NodeConfig): Promise<Certificates | undefined> {
-  const member = { url: cluster[id], hasPeers: Object.keys(cluster).length > 1 }
+async function openCertificates({
+  advertise,
+  cluster,
+  id,
+  join,
+  logger,
+  tls,
+}: NodeConfig): Promise<Certificates | undefined> {
+  const member = { url: advertise ?? cluster[id], hasPeers: Object.keys(cluster).length > 1 || join.length > 0 }
   return tls && Certificates.open(tls, { clock: backgroundClock, wallNow: Date.now, logger, ...member })
 }
 

@@ -4,7 +4,15 @@
  */
 
 export { InvariantError, invariant, isInvariantError } from './base/invariant.ts'
-export { allMembers, decodeMembership, encodeMembership, type Member, type Membership } from './base/membership.ts'
+export {
+  allMembers,
+  decodeMembership,
+  encodeMembership,
+  isAmong,
+  isSameMember,
+  type Member,
+  type Membership,
+} from './base/membership.ts'
 export type { AppendRequest, InstallRequest, Message, VoteRequest } from './base/message.ts'
 export type { RaftOptions } from './base/options.ts'
 export type {

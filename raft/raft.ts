@@ -45,7 +45,8 @@ export class Raft {
 
   constructor(options: RaftOptions) {
     const { id, memberIds } = options
-    if (!memberIds.includes(id)) throw new TypeError(`member ${id} is not in its own list of members`)
+    if (memberIds.length > 0 && !memberIds.includes(id))
+      throw new TypeError(`member ${id} is not in its own list of members`)
     if (new Set(memberIds).size < memberIds.length) throw new TypeError('a member is listed twice')
     this.#state = new RaftState(options)
     this.#savedHardState = options.recovered.hardState

@@ -2,6 +2,7 @@
 import { allMembers, isAmong, isVoter, type Membership } from './base/membership.ts'
 import type { RoleChange } from './base/ports.ts'
 import type { Incarnation, LogIndex, NodeId } from './base/types.ts'
+import { isReplicating } from './roles/membership-change.ts'
 import type { PeerMode, Progress } from './state/progress.ts'
 import type { RaftState } from './state/state.ts'
 
@@ -14,6 +15,8 @@ export interface PeerStatus {
   /** The number of entries of the leader's log that the peer is not known to hold. */
   readonly lagEntries: number
   readonly mode: PeerMode
+  /** Whether the peer has responded within an election timeout, its log matches the leader's, and it is not in doubt. */
+  readonly isReplicating: boolean
   /** Not 0 if the peer may have lost synced state, so its responses do not count. The number identifies the loss. */
   readonly doubt: number
 }
@@ -71,15 +74,19 @@ export function statusOf(state: RaftState): RaftStatus {
 }
 
 /** Removed members that still get the log are left out. */
-function peersOf({ progress, log }: RaftState, membership: Membership): readonly PeerStatus[] {
-  const members = progress.filter(({ member }) => isAmong(allMembers(membership), member))
-  return members.map(({ member, matchIndex, mode, counts, doubt }: Progress) => ({
-    id: member.id,
-    incarnation: member.incarnation,
-    role: isVoter(membership, member) ? 'voter' : 'learner',
-    matchIndex,
-    lagEntries: log.lastIndex - matchIndex,
-    mode,
-    doubt: counts ? 0 : doubt,
-  }))
+function peersOf(state: RaftState, membership: Membership): readonly PeerStatus[] {
+  const members = state.progress.filter(({ member }) => isAmong(allMembers(membership), member))
+  return members.map((progress: Progress) => {
+    const { member, matchIndex, mode, counts, doubt } = progress
+    return {
+      id: member.id,
+      incarnation: member.incarnation,
+      role: isVoter(membership, member) ? 'voter' : 'learner',
+      matchIndex,
+      lagEntries: state.log.lastIndex - matchIndex,
+      mode,
+      isReplicating: isReplicating(state, progress),
+      doubt: counts ? 0 : doubt,
+    }
+  })
 }

@@ -17,4 +17,6 @@ export const featureVersions = {
   authorityClaims: 10,
   /** Nodes relay a requester's feedback, which streams need, and list the responders. */
   requestFeedback: 10,
+  /** The membership has the members' addresses, and nodes join and leave by themselves. */
+  addresses: 10,
 } as const satisfies Record<string, number>

@@ -1,7 +1,7 @@
 /**
  * The HTTP routes for membership changes and other cluster operations.
  *
- *     POST /cluster/add       { "id": "n4", "promote": true, "timeoutMs": 30000 }
+ *     POST /cluster/add       { "id": "n4", "url": "ws://10.0.0.4:7101", "promote": true, "timeoutMs": 30000 }
  *     POST /cluster/promote   { "id": "n4" }
  *     POST /cluster/remove    { "id": "n4", "acceptLoss": false }
  *     POST /cluster/upgrade   {}               activates the newest machine version that all members support
@@ -19,6 +19,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { parseJson } from '../../wire/guards.ts'
+import { isDialable, MEMBER_URL_FORM, parseMemberUrl } from '../config/address.ts'
 import type { MembershipOperation, OperationAnswer } from '../members/membership-operations.ts'
 import { sendError, sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
@@ -35,10 +36,14 @@ const TIMEOUT_MS_DEFAULT = 30_000
 const TIMEOUT_MS_MAX = 3_600_000
 
 const id = z.string().min(1).max(63)
+const url = z
+  .string()
+  .transform(parseMemberUrl)
+  .refine((parsed) => parsed !== undefined && isDialable(parsed), `${MEMBER_URL_FORM}, port 0 or a wildcard host`)
 const timeoutMs = z.int().min(1).max(TIMEOUT_MS_MAX).default(TIMEOUT_MS_DEFAULT)
 
 const operations = {
-  '/cluster/add': z.strictObject({ id, promote: z.boolean().default(false), timeoutMs }),
+  '/cluster/add': z.strictObject({ id, url: url.optional(), promote: z.boolean().default(false), timeoutMs }),
   '/cluster/promote': z.strictObject({ id, timeoutMs }),
   '/cluster/remove': z.strictObject({ id, acceptLoss: z.boolean().optional(), timeoutMs }),
   '/cluster/upgrade': z.strictObject({ timeoutMs }),

@@ -272,6 +272,7 @@ function addRaft(registry: Registry, groups: readonly RaftMetrics[]): void {
   gauge('applied_index', 'Last log index applied to the state', (group) => group.appliedIndex)
   gauge('is_leader', '1 on the leader', (group) => Number(group.isLeader))
   gauge('is_voter', '1 while this node counts in elections and commits', (group) => Number(group.isVoter))
+  gauge('spare_voters', 'How many more voters may fail, as this node sees them', (group) => group.spareVoters)
   gauge('first_index', 'First log index that is retained', (group) => group.firstIndex)
   gauge('checkpoint_index', 'Log index of the newest checkpoint', (group) => group.checkpointIndex)
   gauge('in_doubt', '1 while this node may have lost Raft state and is excluded from quorums', (group) =>

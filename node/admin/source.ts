@@ -160,6 +160,8 @@ export interface RaftMetrics
   readonly incarnation: number
   readonly isLeader: boolean
   readonly isVoter: boolean
+  /** How many more voters may fail. Negative without a majority. */
+  readonly spareVoters: number
   /** The replication lag of each peer; empty unless this node is the leader. */
   readonly peers: readonly { readonly id: string; readonly lagEntries: number }[]
   /** Elections that this node started since its process began. */

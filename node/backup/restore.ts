@@ -16,6 +16,8 @@ import { open, stat, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type Entry, EntryType, encodeMembership, type Member, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
+import { isDialable, MEMBER_URL_FORM, parseMemberUrl } from '../config/address.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
 import type { Heap } from '../memory/heap-watch.ts'
@@ -107,6 +109,8 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
   if (!Object.hasOwn(cluster, id)) {
     throw new MeshError('Validation', `the node '${id}' is not among the members ${Object.keys(cluster).join(', ')}`)
   }
+  const invalid = Object.keys(cluster).find((member) => parseMemberUrl(cluster[member]) === undefined)
+  if (invalid !== undefined) throw new MeshError('Validation', `cluster.${invalid}: ${MEMBER_URL_FORM}`)
   const dataDir = resolve(options.dataDir)
   const restored = await fillDirectory({ ...options, dataDir }, async (scratch) => {
     const backup = await openBackup(file, scratch)
@@ -176,8 +180,13 @@ async function readBeginning(stream: BackupStream, { cluster, id, group, heap }:
   const label = clusterLabel(previous.clusterId)
   const rest = derive('cluster')
   const clusterId = label === undefined ? rest : labelledClusterId(label, rest)
-  const voters = members.map(([name]) => ({ id: name, incarnation: derive(`member ${name}`) }))
   const { machineVersion } = previous
+  // The addresses are those of the new cluster. It must never dial the members that the backup names.
+  const voters = members.map(([name, given]) => {
+    const url = parseMemberUrl(given)!
+    const isStored = (machineVersion ?? 0) >= featureVersions.addresses && isDialable(url)
+    return { id: name, incarnation: derive(`member ${name}`), ...(isStored && { url }) }
+  })
   const data = encodeMembership({
     clusterId,
     voters,

@@ -55,7 +55,7 @@ export interface CheckpointingOptions
   /** The log entries that hold the messages of the checkpoint found at startup, if there was one. */
   readonly references: References | undefined
   /** The ids of the other nodes for which this node has an address. */
-  readonly peers: readonly string[]
+  readonly peers: () => readonly string[]
   /** Whether this node is the only member. */
   readonly isAlone: () => boolean
   readonly mesh: {
@@ -97,7 +97,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   constructor(options: CheckpointingOptions) {
     const { clock, logger, onFatal, checkpoints, driver, log, mesh, segments } = options
     const basics = { clock, logger, onFatal }
-    const peers = () => options.peers.filter((peer) => mesh.connected(peer))
+    const peers = () => options.peers().filter((peer) => mesh.connected(peer))
     this.#options = options
     this.client = new FetchClient({
       clock,

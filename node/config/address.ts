@@ -41,6 +41,30 @@ export function withScheme(scheme: 'ws' | 'wss', url: string): string {
   return `${scheme}://${hostname}:${port || (protocol === 'wss:' ? 443 : 80)}`
 }
 
+/** A host name has at most 253 characters. */
+const URL_CHARS_MAX = 270
+
+export const MEMBER_URL_FORM = 'must be ws://host:port, without a path'
+
+/** Normalizes a member's URL, so that `ws://a:1` and `ws://a:1/` compare equal. Undefined for any other form. */
+export function parseMemberUrl(text: unknown): string | undefined {
+  if (typeof text !== 'string' || !URL.canParse(text)) return undefined
+  const { href, origin, protocol } = new URL(text)
+  return ['ws:', 'wss:'].includes(protocol) && `${origin}/` === href && origin.length <= URL_CHARS_MAX
+    ? origin
+    : undefined
+}
+
+/** Whether the URL can lead another node to this one. Port 0 and the wildcard addresses cannot. */
+export function isDialable(url: string): boolean {
+  const { hostname, port } = new URL(url)
+  return port !== '0' && hostname !== '0.0.0.0' && hostname !== '[::]'
+}
+
+export function isLoopbackUrl(url: string): boolean {
+  return isLoopbackHost(new URL(url).hostname)
+}
+
 export interface Subnet {
   readonly address: string
   readonly prefix: number

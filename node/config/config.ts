@@ -13,7 +13,19 @@ import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version
 import { adaptIfPino } from '../../wire/pino-adapter.ts'
 import { isLogger, type Logger, type LogLevel, logLevels, silentLogger } from '../logging/logger.ts'
 import { standardLogger } from '../logging/standard-logger.ts'
-import { type HostPort, isLoopbackHost, isOrigin, parseHostPort, parseSubnet, withScheme } from './address.ts'
+import {
+  formatHostPort,
+  type HostPort,
+  isDialable,
+  isLoopbackHost,
+  isLoopbackUrl,
+  isOrigin,
+  MEMBER_URL_FORM,
+  parseHostPort,
+  parseMemberUrl,
+  parseSubnet,
+  withScheme,
+} from './address.ts'
 import { type BucketOptions, bucketSchema } from './bucket.ts'
 import { MEMBERS_MAX } from './cluster-size.ts'
 import { type IssuerOptions, issuerSchema, issuersSchema } from './issuers.ts'
@@ -58,7 +70,7 @@ type KnownAdapters = Readonly<Record<string, { readonly options?: OptionChecks; 
 
 /** The options of a node other than those of its adapters. `NodeOptions` in node/index.ts has both. */
 export interface BaseNodeOptions {
-  /** The name of this node. It must be a key of `cluster`. Flag: `--id`. */
+  /** The name of this node. Without `join`, it must be a key of `cluster`. Flag: `--id`. */
   readonly id: string
   /** `host:port` to listen on for clients, peers and HTTP. Port 0 selects a free port. Flag: `--listen`. */
   readonly listen: string
@@ -67,9 +79,27 @@ export interface BaseNodeOptions {
    */
   readonly dataDir: string
   /**
-   * Each member's id and the URL at which its peers reach it (`ws://host:port`), this node included. Flag: `--cluster`.
+   * The members that bootstrap a new cluster, this node included: each id, and the URL at which its peers reach it
+   * (`ws://host:port`). Later, an entry overrides the address that the cluster has stored for that member. Required
+   * without `join`. Flag: `--cluster`.
    */
-  readonly cluster: Readonly<Record<string, string>>
+  readonly cluster?: Readonly<Record<string, string>> | undefined
+  /**
+   * The URLs of one or more members of a running cluster. A node with an empty directory asks them to add it, and never
+   * bootstraps a cluster. A member finds the others without them. Flag: `--join`. Default: none.
+   */
+  readonly join?: readonly string[] | undefined
+  /**
+   * The URL at which the other members reach this node. If it changes, the node tells the cluster. Flag: `--advertise`.
+   * Default: this node's entry in `cluster`, or else the address of `listen`.
+   */
+  readonly advertise?: string | undefined
+  /**
+   * Whether this node joins as a voter, which it becomes when it has kept up with the log for 10 seconds. With this
+   * option, a node also joins through the members in `cluster`, if they have a cluster already. Flag: `--voter`. Default:
+   * false, so a node with `join` stays a learner.
+   */
+  readonly voter?: boolean | undefined
   /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */
   readonly clusterName?: string | undefined
   /**
@@ -232,7 +262,9 @@ interface AdapterConfig {
 
 /** The options with every default filled in. */
 export interface NodeConfig
-  extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls' | 'accessKeySecret' | 'bucket'>> {
+  extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls' | 'accessKeySecret' | 'bucket' | 'advertise'>> {
+  /** Undefined if no other node can dial this one, as with port 0. */
+  readonly advertise: string | undefined
   readonly bucket?: BucketOptions | undefined
   readonly listen: HostPort
   readonly accessKeySecret?: string | undefined
@@ -242,6 +274,13 @@ export interface NodeConfig
   readonly logger: Logger
   /** Whether `listen` and all member URLs are on loopback. */
   readonly loopbackOnly: boolean
+  /** Whether `secret` is the operator's, and not the publicly known default. */
+  readonly hasSecret: boolean
+}
+
+/** The ids of the members with which this node may bootstrap a cluster. None if it joins one. */
+export function foundersOf({ cluster, join }: Pick<NodeConfig, 'cluster' | 'join'>): string[] {
+  return join.length > 0 ? [] : Object.keys(cluster)
 }
 
 const MIB = 1024 * 1024
@@ -335,11 +374,19 @@ const tlsSchema = z.strictObject({
  */
 const HEARTBEAT_MS = 200
 
+const dialableUrl = z
+  .string()
+  .transform(memberUrl)
+  .refine(isDialable, 'must be an address that other nodes can dial, without port 0 or a wildcard host')
+
 const schema = z.strictObject({
   id: name('node id'),
   listen: hostPort,
   dataDir: z.string().min(1),
-  cluster: z.record(name('node id'), z.string().transform(memberUrl)),
+  cluster: z.record(name('node id'), z.string().transform(memberUrl)).optional(),
+  join: z.array(dialableUrl, { error: "must be a list of URLs, such as ['ws://10.0.0.1:7101']" }).max(64).default([]),
+  advertise: dialableUrl.optional(),
+  voter: z.boolean().default(false),
   clusterName: name('cluster name').default('meshmq'),
   secret: credential.optional(),
   tokens: z.array(token).max(1024).default([]),
@@ -401,10 +448,14 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
   const electionMs = 5 * electionTimeoutMs
   const { leaderlessCloseMs = Math.max(5_000, electionMs), nodeGraceMs = Math.max(10_000, electionMs) } = base
   const options = { ...base, heartbeatMs, leaderlessCloseMs, nodeGraceMs }
-  const loopbackOnly = isLoopbackHost(options.listen.host) && Object.values(options.cluster).every(isLoopbackUrl)
+  const { cluster = {}, join, tls } = options
+  const advertise = advertisedUrl(options)
+  const urls = [...Object.values(cluster), ...join, ...(advertise === undefined ? [] : [advertise])]
+  const loopbackOnly = isLoopbackHost(options.listen.host) && urls.every(isLoopbackUrl)
   const diskReserveBytes = options.diskReserveBytes ?? Math.max(256 * MIB, 4 * options.segmentBytes)
   const problem =
-    memberProblem(options.id, options.listen, options.cluster) ??
+    joinProblem(options, advertise) ??
+    memberProblem(options) ??
     timingProblem(options) ??
     reserveProblem(diskReserveBytes, options.segmentBytes)
   if (problem !== undefined) throw new MeshError('Validation', problem)
@@ -423,8 +474,11 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
   }
   return {
     ...options,
-    cluster: options.tls?.plain === 'refuse' ? withTls(options.cluster) : options.cluster,
-    tls: options.tls,
+    cluster: Object.fromEntries(Object.entries(cluster).map(([id, url]) => [id, dialedUrl(url, tls)])),
+    join: join.map((url) => dialedUrl(url, tls)),
+    advertise: advertise && dialedUrl(advertise, tls),
+    tls,
+    hasSecret: (options.secret ?? PUBLIC_SECRET).trim() !== PUBLIC_SECRET,
     adapters,
     diskReserveBytes,
     secret: options.secret ?? PUBLIC_SECRET,
@@ -444,8 +498,13 @@ function splitOptions(
 }
 
 /** A member that accepts only TLS must be dialed with `wss://`. */
-function withTls(cluster: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(Object.entries(cluster).map(([id, url]) => [id, withScheme('wss', url)]))
+export function dialedUrl(url: string, tls: Pick<TlsConfig, 'plain'> | undefined): string {
+  return tls?.plain === 'refuse' ? withScheme('wss', url) : url
+}
+
+function advertisedUrl({ advertise, cluster = {}, id, listen }: z.infer<typeof schema>): string | undefined {
+  const url = advertise ?? (Object.hasOwn(cluster, id) ? cluster[id] : parseMemberUrl(`ws://${formatHostPort(listen)}`))
+  return url !== undefined && isDialable(url) ? url : undefined
 }
 
 function describeIssues(issues: readonly z.core.$ZodIssue[], adapters: KnownAdapters): string {
@@ -479,23 +538,23 @@ export function unknownOptions(input: object, adapters: KnownAdapters): string[]
   return Object.keys(input).flatMap((name) => (known.includes(name) ? [] : describeUnknownOption(name, known)))
 }
 
-/** Validates a member's URL, and removes a trailing slash, so that `ws://a:1` and `ws://a:1/` compare equal. */
 function memberUrl(text: string, context: z.core.$RefinementCtx<string>): string {
-  const url = URL.canParse(text) ? new URL(text) : undefined
-  const plain = url !== undefined && ['ws:', 'wss:'].includes(url.protocol) && `${url.origin}/` === url.href
-  if (plain) return url.origin
-  context.addIssue('must be ws://host:port, without a path')
+  const url = parseMemberUrl(text)
+  if (url !== undefined) return url
+  context.addIssue(MEMBER_URL_FORM)
   return z.NEVER
 }
 
-function isLoopbackUrl(url: string): boolean {
-  return isLoopbackHost(new URL(url).hostname)
+function joinProblem({ cluster, join }: z.infer<typeof schema>, advertise: string | undefined): string | undefined {
+  if (join.length === 0) return cluster === undefined ? 'cluster: must be given, or else join' : undefined
+  if (advertise !== undefined) return undefined
+  return 'advertise: must be given with join, because other nodes cannot dial port 0 or a wildcard address'
 }
 
-function memberProblem(id: string, listen: HostPort, cluster: Readonly<Record<string, string>>): string | undefined {
+function memberProblem({ id, listen, cluster = {}, join }: z.infer<typeof schema>): string | undefined {
   const ids = Object.keys(cluster)
   if (ids.length > MEMBERS_MAX) return `cluster: has ${ids.length} members, more than ${MEMBERS_MAX}`
-  if (!Object.hasOwn(cluster, id)) return `cluster: lacks this node's own id '${id}'`
+  if (join.length === 0 && !Object.hasOwn(cluster, id)) return `cluster: lacks this node's own id '${id}'`
   if (new Set(Object.values(cluster)).size < ids.length) return 'cluster: two members have the same URL'
   for (const [member, url] of Object.entries(cluster)) {
     // Only a node that no peer dials may use port 0.

@@ -12,10 +12,10 @@ export function logStart(
   bound: AddressInfo,
   { founded }: { readonly founded: boolean },
 ): void {
-  const { cluster, dataDir, id, listen, logger } = config
+  const { advertise, dataDir, listen, logger } = config
   logger.info('the node listens', {
     address: formatHostPort({ host: bound.address, port: bound.port }),
-    peersUse: cluster[id],
+    peersUse: advertise,
     dataDir,
   })
   if (isLoopbackHost(bound.address) && !isLoopbackHost(listen.host)) {
@@ -28,7 +28,10 @@ export function logStart(
       },
     )
   }
-  for (const [member, url] of Object.entries(options.cluster)) {
+  for (const [member, url] of Object.entries({
+    ...options.cluster,
+    ...(options.advertise && { [options.id]: options.advertise }),
+  })) {
     if (!/^ws:\/\/(\[[^\]]*\]|[^:/]*)\/?$/i.test(url)) continue
     logger.warn('the URL of a member has no port, so port 80 is dialed', { member, url })
   }

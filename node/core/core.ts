@@ -29,10 +29,13 @@ import type { ClientSession } from '../gateway/client-session.ts'
 import { DeadLetterCopies } from '../gateway/dead-letter-copies.ts'
 import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
-import { encodeNodeCommand } from '../machine/index.ts'
+import { encodeNodeCommand, NODES_MAX } from '../machine/index.ts'
+import { AddressBook } from '../members/address-book.ts'
+import type { Admission } from '../members/admission.ts'
 import { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { MemberReplacer } from '../members/member-replacer.ts'
 import { MembershipOperations } from '../members/membership-operations.ts'
+import { Roster } from '../members/roster.ts'
 import { AlarmReporter } from '../memory/alarm-reporter.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
@@ -78,6 +81,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly machineUpgrade: MachineUpgrade
   readonly operations: MembershipOperations
   readonly replacer: MemberReplacer
+  readonly addresses: AddressBook
+  readonly roster: Roster
   readonly gateway: Gateway
   readonly requests: Requests
   readonly services = {
@@ -95,7 +100,6 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
    * node, the replica raises `bootId` above it. The id is final once the boot is registered in the log.
    */
   readonly #boot: { readonly node: string; bootId: number }
-  readonly #others: readonly string[]
   #failure: Error | undefined
   #stopped: Promise<void> | undefined
 
@@ -103,7 +107,6 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const { config, storage } = options
     this.#options = options
     this.#boot = { node: config.id, bootId: storage.bootId }
-    this.#others = Object.keys(config.cluster).filter((id) => id !== config.id)
     const { clock, wallNow, fetchDocument = () => Promise.reject(new Error('this node has no network')) } = options
     this.#issuers = new Issuers(config.issuers, { clock, wallNow, logger: config.logger, fetchDocument })
     this.access = new Access(config.tokens, {
@@ -119,6 +122,12 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.mesh = options.mesh
     this.heap = options.heap
     this.space = this.#makeSpace()
+    this.addresses = new AddressBook({
+      config,
+      mesh: this.mesh,
+      applied: () => this.replica.membership,
+      newest: () => this.replica.driver.status().membership,
+    })
     this.replica = this.#makeReplica()
     this.memory = new AlarmReporter({
       clock: options.clock,
@@ -144,6 +153,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.machineUpgrade = this.#makeMachineUpgrade()
     this.operations = this.#makeOperations()
     this.replacer = this.#makeReplacer()
+    this.roster = this.#makeRoster()
     this.gateway = this.#makeGateway()
     this.broadcasts = new Broadcasts({
       clock: options.clock,
@@ -167,13 +177,17 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
 
   readonly #onFatal = (error: unknown): void => this.fail(error)
 
+  get admission(): Admission {
+    return this.roster.admission
+  }
+
   #makeSpace(): FreeSpace {
     const { clock, config, mesh, storage } = this.#options
     return new FreeSpace({
       clock,
       config,
       mesh,
-      others: this.#others,
+      others: () => mesh.peerIds,
       electorate: () => this.replica.membership,
       freeBytes: () => storage.freeBytes(),
       writtenBytes: () => storage.writtenBytes(),
@@ -328,7 +342,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       onFatal: this.#onFatal,
       group: GROUP,
       checkpointBytes: config.checkpointBytes,
-      firstShare: firstShareOf(config.id, [config.id, ...this.#others]),
+      firstShare: firstShareOf(config.id, this.addresses.ids()),
       trailingLogBytesMax: config.trailingLogBytesMax,
       checkpoints,
       heap: this.#options.heap,
@@ -344,7 +358,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       driver,
       restore: (mark, restored) => this.replica.restore(mark, restored),
       references: recovered?.restored.references(),
-      peers: this.#others,
+      peers: () => mesh.peerIds,
       isAlone: () => this.replica.isAlone,
       isStarting: () => !this.replica.registered,
       mesh,
@@ -395,7 +409,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     return new MembershipOperations({
       clock,
       own: config.id,
-      configured: Object.keys(config.cluster),
+      addresses: this.addresses,
+      identify: (url) => mesh.call(url, 'identify'),
+      hasRoomForId: (id) =>
+        [...this.replica.machine.sessions.boots()].filter(({ node }) => node !== id).length < NODES_MAX,
       driver: this.replica.driver,
       applied: () => this.replica.membership,
       peer: (id) => mesh.identities(id)[0],
@@ -410,12 +427,23 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock,
       logger: config.logger,
       own: config.id,
-      configured: Object.keys(config.cluster),
+      urlOf: (id) => this.addresses.urlOf(id),
       driver: this.replica.driver,
       applied: this.replica,
       mesh,
       onFatal: this.#onFatal,
     })
+  }
+
+  #makeRoster(): Roster {
+    const { clock, config, failsWhenRemoved, mesh, vanishedAfterMs } = this.#options
+    const { addresses, operations, replica } = this
+    const onRemoved = (): void => {
+      const what = `node '${config.id}' was removed from the cluster: empty its data directory to let it join again`
+      if (failsWhenRemoved) this.fail(new MeshError('Precondition', what))
+    }
+    const onFatal = this.#onFatal
+    return new Roster({ clock, config, vanishedAfterMs, replica, mesh, addresses, operations, onRemoved, onFatal })
   }
 
   #makeGateway(): Gateway {
@@ -479,6 +507,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       bucket: this.bucket,
       stalledGroups: this.#stalledGroups,
       machineUpgrade: this.machineUpgrade,
+      addresses: this.addresses,
+      ownMembership: this.roster.own,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,
       isWriteStalled: () => isWriteStalled?.() ?? false,
@@ -524,7 +554,9 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.replacer.start()
     this.machineUpgrade.start()
     this.#divergenceGuard.start()
+    this.addresses.update()
     this.mesh.start(this)
+    this.roster.start()
     this.readiness.onRole(this.replica.role)
   }
 
@@ -550,6 +582,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const hasFailed = this.#failure !== undefined
     this.readiness.close(new MeshError('Closed', 'the node is stopped'))
     this.replacer.stop()
+    this.roster.stop()
     this.machineUpgrade.stop()
     this.#divergenceGuard.stop()
     if (!hasFailed && this.replica.ready) await this.#drain()
@@ -576,7 +609,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const untilMs = clock.now() + config.drainMs
     await this.replica.handOver()
     await this.gateway.drain(Math.max(0, untilMs - clock.now()))
-    await this.requests.leave(this.#others.filter((id) => this.mesh.connected(id)))
+    await this.requests.leave(this.mesh.peerIds.filter((id) => this.mesh.connected(id)))
   }
 
   #leaveMesh(): void {

@@ -41,6 +41,10 @@ export interface NodeCoreOptions {
   readonly ownToken?: string
   /** How long all members must support a newer machine version before the leader activates it. Default: one hour. */
   readonly raiseAfterMs?: number
+  /** How long a learner that has joined by itself may be unreachable before it is removed. Default: ten minutes. */
+  readonly vanishedAfterMs?: number
+  /** Whether a removal from the cluster is a fatal error. Default: the node waits to be stopped, or added again. */
+  readonly failsWhenRemoved?: boolean
   /** Whether a write to the log is stalled. Default: not checked. */
   readonly isWriteStalled?: () => boolean
   /** The memory use of the process. Default: not measured. */

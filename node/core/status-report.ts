@@ -2,7 +2,7 @@
  * The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading.
  */
 
-import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
+import { isSameMember, type Member, type PeerStatus, type RaftStatus } from '../../raft/index.ts'
 import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
 import { isMarker } from '../../wire/model/links/marker.ts'
 import { SCHEDULES_WARNING } from '../../wire/model/management/problems.ts'
@@ -33,9 +33,12 @@ import type { FreeSpace } from '../disk/free-space.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/table/row.ts'
 import { type Boot, type Machine, PAGE_BYTES, type QueueView } from '../machine/index.ts'
+import type { AddressBook } from '../members/address-book.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
+import type { OwnMembership } from '../members/own-membership.ts'
+import { spareVoters } from '../members/spare-voters.ts'
 import type { AlarmReporter } from '../memory/alarm-reporter.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
@@ -73,6 +76,8 @@ export interface StatusReporterOptions {
   readonly bucket: Pick<NodeBucket, 'metrics' | 'warnings'>
   readonly stalledGroups: { readonly count: number }
   readonly machineUpgrade: MachineUpgrade
+  readonly addresses: AddressBook
+  readonly ownMembership: Pick<OwnMembership, 'refusal'>
   readonly wal: Wal
   readonly hasServed: () => boolean
   readonly isWriteStalled: () => boolean
@@ -124,6 +129,8 @@ export class StatusReporter implements AdminSource, StatusReport {
     if (installing !== undefined) return installProblem ?? "the leader's checkpoint is being installed"
     if (replica.ready) return undefined
     if (replica.heapShortage !== undefined) return replica.heapShortage
+    const { refusal } = this.#options.ownMembership
+    if (refusal !== undefined) return `the cluster has not accepted this node: ${refusal}`
     if (replica.membership !== undefined && replica.member === 'none') {
       return 'this node is no member of the cluster: it was removed, or not added yet'
     }
@@ -159,10 +166,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       const lost = lostMajority(replica.driver.status().membership, (id) => this.#options.mesh.identities(id))
       if (lost !== undefined) warnings.push(lost)
     }
-    const unaddressedIds = this.#unaddressed()
-    if (unaddressedIds.length > 0) {
-      warnings.push(`no address of ${unaddressedIds.join(', ')}: name every member in the --cluster of every node`)
-    }
+    warnings.push(...this.#memberWarnings())
     const clock = clockWarning(this.#options.clockAheadMs())
     if (clock !== undefined) warnings.push(clock)
     if (space.disk.isFull) warnings.push('the disk is nearly full: while this node leads, publishes are refused')
@@ -200,6 +204,43 @@ export class StatusReporter implements AdminSource, StatusReport {
     const troubled = replica.ready ? this.#scheduleProblems().length : 0
     if (troubled > 0) warnings.push(`${troubled} ${SCHEDULES_WARNING}`)
     return warnings
+  }
+
+  #memberWarnings(): string[] {
+    const { addresses, config, mesh, ownMembership, replica } = this.#options
+    const warnings: string[] = []
+    const unaddressedIds = unaddressed(replica.membership, (id) => addresses.urlOf(id))
+    if (unaddressedIds.length > 0) {
+      warnings.push(`no address of ${unaddressedIds.join(', ')}: name every member in the --cluster of every node`)
+    }
+    for (const id of addresses.ids()) {
+      const stored = id === config.id || mesh.connected(id) ? undefined : addresses.overridden(id)
+      if (stored !== undefined) warnings.push(`${id} is not at its address in --cluster, which overrides ${stored}`)
+    }
+    if (!replica.ready) return warnings
+    if (ownMembership.refusal !== undefined) warnings.push(`the address is not stored: ${ownMembership.refusal}`)
+    const voters = replica.membership!.voters.length
+    // A single node is no cluster that has lost its redundancy.
+    if (voters > 1 && this.#spareVoters() < 1) {
+      warnings.push(
+        `no further voter may fail: the cluster needs ${Math.floor(voters / 2) + 1} of its ${voters} voters`,
+      )
+    }
+    return warnings
+  }
+
+  /** Only the leader knows whether a connected voter is in doubt, or installs a checkpoint. */
+  #spareVoters(): number {
+    const { boot, mesh, replica } = this.#options
+    const { doubt, isVoter, membership, peers } = replica.driver.status()
+    const isUp = ({ id, incarnation }: Member): boolean => {
+      if (id === boot.node) return isVoter && doubt === 0
+      const { doubt: itsDoubt = 0, mode } = peers.find((peer) => isSameMember(peer, { id, incarnation })) ?? {}
+      return (
+        itsDoubt === 0 && mode !== 'install' && mesh.identities(id).some((peer) => peer.incarnation === incarnation)
+      )
+    }
+    return spareVoters(membership?.voters ?? [], isUp)
   }
 
   #scheduleProblems(): ScheduleProblem[] {
@@ -252,7 +293,7 @@ export class StatusReporter implements AdminSource, StatusReport {
       machineTimeMs: replica.machine.timeMs,
       ...(replica.machine.lastBackupMs !== undefined && { lastBackupMs: replica.machine.lastBackupMs }),
       machine: machineUpgrade.status(),
-      members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
+      members: this.#options.addresses.ids().map((id) => this.#member(id, raft)),
       sessions: gateway.sessions,
       adapters: this.#options.adapters(),
       queues: replica.machine.queues.count,
@@ -270,14 +311,9 @@ export class StatusReporter implements AdminSource, StatusReport {
     return reason === undefined ? [...warnings] : [reason, ...warnings]
   }
 
-  #unaddressed(): string[] {
-    const { config, replica } = this.#options
-    return unaddressed(replica.membership, Object.keys(config.cluster))
-  }
-
   #member(id: string, { peers }: RaftStatus): MemberStatus {
-    const { boot, config, replica, mesh } = this.#options
-    const url = Object.hasOwn(config.cluster, id) ? config.cluster[id] : undefined
+    const { addresses, boot, replica, mesh } = this.#options
+    const url = addresses.urlOf(id)
     const has = (members: readonly Member[] = []) => members.some((member) => member.id === id)
     // A member that restarts with a new data directory appears twice among Raft's peers for a while. Report the
     // incarnation that is running, which the connection to that peer identifies.
@@ -313,6 +349,7 @@ export class StatusReporter implements AdminSource, StatusReport {
           isLeader: role === 'leader',
           electionsTotal: elections,
           isVoter,
+          spareVoters: this.#spareVoters(),
           firstIndex,
           checkpointIndex,
           doubt,

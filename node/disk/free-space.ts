@@ -32,7 +32,7 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
   readonly onFull: () => void
   /** Notifies the other nodes whether this node's disk is nearly full. */
   readonly mesh: Pick<Mesh, 'sendNotes'>
-  readonly others: readonly string[]
+  readonly others: () => readonly string[]
 }
 
 export class FreeSpace implements SpaceInbox {
@@ -113,7 +113,7 @@ export class FreeSpace implements SpaceInbox {
   }
 
   #notifyAll(isFull: boolean): void {
-    for (const other of this.#options.others) this.#notify(other, isFull)
+    for (const other of this.#options.others()) this.#notify(other, isFull)
   }
 
   #notify(node: string, isFull: boolean): void {

@@ -15,7 +15,9 @@ const LEADERLESS_MS = 5_000
 
 export interface DiagnosticsOptions {
   readonly clock: Clock
-  readonly config: Pick<NodeConfig, 'id' | 'cluster' | 'logger'>
+  readonly config: Pick<NodeConfig, 'id' | 'cluster' | 'join' | 'logger'>
+  /** The ids of the members and of the configured nodes. */
+  readonly ids: () => readonly string[]
   readonly replica: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
   /** True if this node's data directory already belongs to a cluster, even if no membership has been applied yet. */
   readonly founded: boolean
@@ -52,10 +54,10 @@ export class Diagnostics {
   /** Vote requests of a new cluster carry the sender's member list. Warns if that list differs from this node's. */
   onVoteRequest(request: VoteRequest): void {
     if (request.bootstrap === undefined) return
-    const { cluster, logger } = this.#options.config
+    const { cluster, join, logger } = this.#options.config
     const own = Object.keys(cluster).sort()
     const theirs = [...request.bootstrap].sort()
-    if (this.#isFounded || own.join() === theirs.join()) return
+    if (this.#isFounded || join.length > 0 || own.join() === theirs.join()) return
     logger.warn(
       'a member was started with another list of members: the cluster cannot bootstrap until the lists are equal',
       {
@@ -71,7 +73,7 @@ export class Diagnostics {
   }
 
   #checkLeader(): void {
-    const { clock, config, connected, directoriesOf, replica, newestMembership } = this.#options
+    const { clock, config, connected, directoriesOf, ids, replica, newestMembership } = this.#options
     if (replica.role.leader !== undefined) {
       this.#leaderlessSinceMs = undefined
       return
@@ -80,7 +82,9 @@ export class Diagnostics {
     if (clock.now() - this.#leaderlessSinceMs < LEADERLESS_MS) return
     const lost = lostMajority(newestMembership(), directoriesOf)
     if (lost !== undefined) return config.logger.error(lost)
-    const haveData = Object.keys(config.cluster).filter((id) => directoriesOf(id).some(({ clusterId }) => clusterId))
+    // A node that joins logs why it is not accepted (own-membership.ts).
+    if (!this.#isFounded && config.join.length > 0) return
+    const haveData = ids().filter((id) => directoriesOf(id).some(({ clusterId }) => clusterId))
     if (!this.#isFounded && haveData.length > 0) {
       return config.logger.warn(
         'this node has an empty data directory, and waits for a leader to add it. If half of the voters or more have lost ' +
@@ -88,7 +92,7 @@ export class Diagnostics {
         { haveData: haveData.join(' ') },
       )
     }
-    const missing = Object.keys(config.cluster).filter((id) => id !== config.id && !connected(id))
+    const missing = ids().filter((id) => id !== config.id && !connected(id))
     const waitsFor = missing.join(' ') || 'an election'
     config.logger.warn(
       this.#isFounded

@@ -3,7 +3,7 @@
  * votes and acknowledgements do not count (trap 19). The leader adds it as a learner. When it has caught up, it
  * replaces the old incarnation.
  *
- * The leader does this only if it reaches the node at the member's configured address, and the node also dials the
+ * The leader does this only if it reaches the node at the member's address, and the node also dials the
  * leader. A command line that was copied to another host meets only the second condition. An unrelated node at a
  * mistyped address meets only the first.
  *
@@ -11,9 +11,9 @@
  * its node, which stops. A directory that merely holds part of the log was never a member: that log may come from a
  * leader that failed before it committed the addition.
  *
- * A node whose id is not in the membership is never added automatically, however often it connects (trap 18): adding is
- * an operator's decision. The replacer starts one change at a time, and retries changes that Raft rejects. On every
- * node it also logs the members that have no configured address.
+ * A node whose id is not in the membership is never added for connecting, however often it does (trap 18): it must ask
+ * to join (admission.ts), or an operator adds it. The replacer starts one change at a time, and retries changes that Raft
+ * rejects. On every node it also logs the members that have no address.
  */
 import {
   allMembers,
@@ -45,8 +45,7 @@ export interface MemberReplacerOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly own: string
-  /** The ids of the nodes whose addresses are in this node's configuration. */
-  readonly configured: readonly string[]
+  readonly urlOf: (id: string) => string | undefined
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'established' | 'membership'>
     changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
@@ -56,7 +55,7 @@ export interface MemberReplacerOptions {
   readonly mesh: {
     /**
      * Returns the identities that the node `id` sent in the handshakes of its open connections. The connection that
-     * this node dialed comes first, since it is known to lead to the configured address.
+     * this node dialed comes first, since it is known to lead to the member's address.
      */
     identities(id: string): readonly PeerIdentity[]
     sendReplaced(to: Member, notice: Replacement): void
@@ -75,9 +74,9 @@ export function successorOf({ node, incarnation, joined }: PeerIdentity, members
 }
 
 /** Members for which this node has no address. The other nodes know them, but this one cannot dial them. */
-export function unaddressed(membership: Membership | undefined, configured: readonly string[]): string[] {
+export function unaddressed(membership: Membership | undefined, urlOf: (id: string) => string | undefined): string[] {
   const ids = new Set(allMembers(membership).map(({ id }) => id))
-  return [...ids].filter((id) => !configured.includes(id))
+  return [...ids].filter((id) => urlOf(id) === undefined)
 }
 
 export class MemberReplacer implements MemberRegister {
@@ -215,8 +214,8 @@ export class MemberReplacer implements MemberRegister {
   }
 
   #logUnaddressed(membership: Membership | undefined): void {
-    const { configured, logger } = this.#options
-    const ids = unaddressed(membership, configured)
+    const { logger, urlOf } = this.#options
+    const ids = unaddressed(membership, urlOf)
     const news = ids.filter((id) => !this.#unaddressed.includes(id))
     this.#unaddressed = ids
     if (news.length > 0) logger.warn('members have no address in the --cluster of this node', { members: news })

@@ -7,20 +7,43 @@
  *
  * No member is removed while another one is missing pages of a stream, since the removed member may have the only copy.
  *
- * A node to which the leader has no connection is not added: such a member would block nothing, but would be useless.
+ * A node that the leader cannot reach is not added: such a member would block nothing, but would be useless.
  */
-import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
+import {
+  allMembers,
+  type ChangeRejection,
+  type Clock,
+  isAmong,
+  isSameMember,
+  type Membership,
+  type MembershipChange,
+  type RaftStatus,
+} from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { MEMBERS_MAX } from '../config/cluster-size.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
+import type { CallResult } from '../peers/member-calls.ts'
+import { type AddressBook, hasAddresses } from './address-book.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
 import { successorOf } from './member-replacer.ts'
 
 /** Poll interval for the progress of a change, milliseconds. */
 const POLL_MS = 20
+/** How often the leader dials a node that is to be added, and does not answer yet. Milliseconds. */
+const DIAL_MS = 250
 
 export type MembershipOperation =
-  /** Adds a learner. With `promote` it becomes a voter as soon as it has caught up. */
-  | { readonly what: 'add'; readonly id: string; readonly promote: boolean; readonly timeoutMs: number }
+  /**
+   * Adds a learner. With `promote` it becomes a voter as soon as it has caught up. If the node at `url` is a member, its
+   * address is changed instead.
+   */
+  | {
+      readonly what: 'add'
+      readonly id: string
+      readonly url?: string | undefined
+      readonly promote: boolean
+      readonly timeoutMs: number
+    }
   | { readonly what: 'promote'; readonly id: string; readonly timeoutMs: number }
   /** Removes a member. With `acceptLoss`, it is removed even while another member is missing pages of a stream. */
   | { readonly what: 'remove'; readonly id: string; readonly acceptLoss?: boolean; readonly timeoutMs: number }
@@ -31,6 +54,10 @@ export type MembershipOperation =
   | { readonly what: 'upgrade'; readonly timeoutMs: number }
   /** Transfers leadership to the node with that id, or to the most up-to-date one. */
   | { readonly what: 'transfer'; readonly to: string | undefined; readonly timeoutMs: number }
+
+type Addition = Extract<MembershipOperation, { what: 'add' }>
+
+const FINALIZE = "finalize the upgrade with 'meshmq cluster upgrade', or add it to the --cluster of every node"
 
 export type OperationAnswer =
   /** The operation has succeeded. The ids are those of the members and the leader after it. */
@@ -46,10 +73,13 @@ export type OperationAnswer =
 export interface MembershipOperationsOptions {
   readonly clock: Clock
   readonly own: string
-  /** The ids of the nodes whose addresses are in this node's configuration. */
-  readonly configured: readonly string[]
+  readonly addresses: Pick<AddressBook, 'toStore' | 'toDial'>
+  /** Finds out which node answers at an address. Resolves with the reason if none does. */
+  readonly identify: (url: string) => Promise<CallResult | string>
+  /** Whether the state machine can record the start of a node with this id. */
+  readonly hasRoomForId: (id: string) => boolean
   readonly driver: {
-    status(): Pick<RaftStatus, 'role' | 'term' | 'leader' | 'peers'>
+    status(): Pick<RaftStatus, 'role' | 'term' | 'leader' | 'peers' | 'membership'>
     changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
     transferLeadership(to?: string): boolean
   }
@@ -80,8 +110,7 @@ export class MembershipOperations {
     const deadlineMs = clock.now() + operation.timeoutMs
     switch (operation.what) {
       case 'add':
-        await this.#add(operation.id, operation.promote, deadlineMs)
-        if (operation.promote) await this.#change({ type: 'promote', id: operation.id }, deadlineMs)
+        await this.#add(operation, deadlineMs)
         break
       case 'promote':
       case 'remove':
@@ -97,6 +126,30 @@ export class MembershipOperations {
     return this.#answer()
   }
 
+  /** Commits a change that no operator has asked for. `check` throws if it must not begin, or no longer. */
+  commit(change: MembershipChange, timeoutMs: number, check: () => void): Promise<void> {
+    return this.#change(change, this.#options.clock.now() + timeoutMs, check)
+  }
+
+  /** Likewise for a removal, which never accepts the loss of pages. */
+  async remove(id: string, timeoutMs: number, check: () => void): Promise<void> {
+    await this.#requirePagesWithout(id)
+    await this.commit({ type: 'remove', id }, timeoutMs, check)
+  }
+
+  /** Throws unless a member has this id, or the cluster has room for one more. */
+  requireRoom(id: string): void {
+    const { driver, hasRoomForId } = this.#options
+    const ids = new Set(allMembers(driver.status().membership).map((member) => member.id))
+    if (ids.has(id)) return
+    if (ids.size >= MEMBERS_MAX) {
+      const advice = 'remove one, or connect as a client'
+      throw new MeshError('Precondition', `the cluster has ${MEMBERS_MAX} members, which is the limit: ${advice}`)
+    }
+    if (hasRoomForId(id)) return
+    throw new MeshError('Precondition', 'the cluster has had too many node ids: use the id of a former member')
+  }
+
   #answer(): OperationAnswer {
     const { applied, driver } = this.#options
     const ids = (members: Membership['voters'] = []) => members.map(({ id }) => id)
@@ -108,34 +161,68 @@ export class MembershipOperations {
     return { done: true, voters, learners: ids(applied()?.learners), leader: stays ? leader : undefined }
   }
 
-  async #add(id: string, promote: boolean, deadlineMs: number): Promise<void> {
-    const { configured, own } = this.#options
+  async #add({ id, url: given, promote }: Addition, deadlineMs: number): Promise<void> {
+    const { addresses, applied, own, peer } = this.#options
     // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
-    if (!configured.includes(id)) {
+    const [known, isStored] = [addresses.toStore(id), hasAddresses(applied())]
+    const url = given ?? known
+    if (url === undefined) {
       throw new MeshError(
         'NotFound',
-        `the leader ${own} has no address for '${id}': add it to the --cluster of every node`,
+        `the leader ${own} has no address for '${id}': ${isStored ? 'give its URL' : FINALIZE}`,
       )
     }
-    const directory = this.#requireJoinable(id)
-    const change = { type: 'addLearner', member: { id, incarnation: directory.incarnation } } as const
-    // An earlier call that timed out may have added the learner already, so that only the promotion is left.
-    if (promote && isDone(change, this.#options.applied())) return
-    // While the change waits for another one, the node may stop, or start again with an older release.
-    await this.#change(change, deadlineMs, () => this.#requireJoinable(id))
+    if (!isStored && addresses.toDial(url) !== known) {
+      throw new MeshError('Precondition', `the cluster cannot store the address of '${id}' yet: ${FINALIZE}`)
+    }
+    const found = isStored && given !== undefined ? await this.#find(id, given, deadlineMs) : undefined
+    const check = () => this.#requireJoinable(id, found ?? peer(id))
+    const member = { id, incarnation: check().incarnation, ...(isStored && { url }) }
+    const listed = allMembers(applied()).find((each) => isSameMember(each, member))
+    const isVoter = isAmong(applied()?.voters ?? [], member)
+    if (found !== undefined && listed !== undefined) {
+      if (listed.url !== url) await this.#change({ type: 'update', members: [member] }, deadlineMs)
+      if (isVoter) return
+      // An earlier call that timed out may have added the learner already, so that only the promotion is left.
+    } else if (!promote || listed === undefined || isVoter) {
+      // While the change waits for another one, the node may stop, or start again with an older release.
+      await this.#change({ type: 'addLearner', member }, deadlineMs, check)
+    }
+    if (promote) await this.#change({ type: 'promote', id }, deadlineMs)
   }
 
-  /** Returns the identity of the node `id`. Throws unless the node is connected and may become a member. */
-  #requireJoinable(id: string): PeerIdentity {
-    const { applied, own, peer } = this.#options
-    const directory = peer(id)
+  /** Dials `url` until the node `id` answers there, since it may still be starting. Throws at the deadline. */
+  async #find(id: string, url: string, deadlineMs: number): Promise<PeerIdentity> {
+    const { addresses, clock, identify, own } = this.#options
+    for (;;) {
+      let cancel = () => {}
+      const found = await new Promise<CallResult | string>((resolve) => {
+        cancel = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => resolve('it does not answer'))
+        void identify(addresses.toDial(url)).then(resolve)
+      })
+      cancel()
+      if (typeof found !== 'string') {
+        if (found.peer.node === id) return found.peer
+        throw new MeshError('Precondition', `the node at ${url} is '${found.peer.node}', and not '${id}'`)
+      }
+      if (clock.now() + 2 * DIAL_MS >= deadlineMs) {
+        throw new MeshError('Precondition', `the leader ${own} cannot reach '${id}' at ${url}: ${found}`)
+      }
+      await this.#pause(DIAL_MS)
+    }
+  }
+
+  /** Returns the identity of the node `id`. Throws unless the node was reached and may become a member. */
+  #requireJoinable(id: string, directory: PeerIdentity | undefined): PeerIdentity {
+    const { applied, own } = this.#options
     if (directory === undefined) {
       throw new MeshError(
         'Precondition',
         `the leader ${own} has no link to '${id}': is it running, with the same secret?`,
       )
     }
+    this.requireRoom(id)
     const { version } = this.#options.upgrade.status()
     // The node's release must support the active machine version. A handshake checks that too, but the connection may
     // have been opened before the cluster was upgraded.
@@ -176,7 +263,7 @@ export class MembershipOperations {
    * is called before each attempt, and throws if the change must not begin.
    */
   async #change(change: MembershipChange, deadlineMs: number, check: () => void = () => {}): Promise<void> {
-    const id = change.type === 'addLearner' ? change.member.id : 'id' in change ? change.id : ''
+    const id = subjectOf(change)
     for (;;) {
       check()
       const done = this.#options.driver.changeMembership(change)
@@ -238,9 +325,14 @@ export class MembershipOperations {
     }
   }
 
-  #pause(): Promise<void> {
-    return new Promise((resolve) => void this.#options.clock.setTimer(POLL_MS, resolve))
+  #pause(ms = POLL_MS): Promise<void> {
+    return new Promise((resolve) => void this.#options.clock.setTimer(ms, resolve))
   }
+}
+
+function subjectOf(change: MembershipChange): string {
+  if (change.type === 'update') return change.members.map(({ id }) => id).join(', ')
+  return change.type === 'addLearner' ? change.member.id : 'id' in change ? change.id : ''
 }
 
 function isDone(change: MembershipChange, applied: Membership | undefined): boolean {
@@ -250,6 +342,10 @@ function isDone(change: MembershipChange, applied: Membership | undefined): bool
     case 'addLearner':
       return learners.some(
         ({ id, incarnation }) => id === change.member.id && incarnation === change.member.incarnation,
+      )
+    case 'update':
+      return change.members.every((member) =>
+        allMembers(applied).some((each) => isSameMember(each, member) && each.url === member.url),
       )
     case 'promote':
       return voters.some(({ id }) => id === change.id) && !learners.some(({ id }) => id === change.id)

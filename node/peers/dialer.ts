@@ -25,7 +25,7 @@ export interface DialerHandlers {
 export class Dialer {
   readonly #options: MeshOptions
   readonly #peer: string
-  readonly #url: string
+  #url: string
   readonly #handlers: DialerHandlers
   #backoffMs = BACKOFF_MS_MIN
   /** When the latest connection was made, monotonic milliseconds. */
@@ -50,6 +50,18 @@ export class Dialer {
   stop(): void {
     this.#stopped = true
     this.#cancelTimer?.()
+  }
+
+  get url(): string {
+    return this.#url
+  }
+
+  /** Later dials go to this address. */
+  moveTo(url: string): void {
+    this.#url = url
+    this.#backoffMs = BACKOFF_MS_MIN
+    this.#failingSinceMs = undefined
+    this.dialNow()
   }
 
   /** Called when the dialed connection closes. */

@@ -3,14 +3,18 @@
  * secret, with an HMAC over fresh nonces and both node ids. This defeats replay and reflection, and the secret is never
  * sent. Nodes with different cluster ids get no connection, even with the same secret: their logs would mix.
  *
- *     acceptor → dialer   { version, nonce, trims }
+ *     acceptor → dialer   { version, nonce, trims, calls }
  *     dialer → acceptor   { version, cluster, nonce, node, to, incarnation, bootId, clusterId | nil, joined, proof }
  *     acceptor → dialer   { node, incarnation, bootId, clusterId | nil, joined, proof }
+ *
+ * A dialer that makes a call (member-calls.ts) knows only an address, so its `to` is empty. It adds `call`, and its HMAC
+ * also covers that and its own URL.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { PREVIOUS_RELEASE, RELEASE } from '../../wire/release.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
+import { parseMemberUrl } from '../config/address.ts'
 import { PEER_VERSION } from './envelope.ts'
 
 /** The largest handshake frame. A longer one does not come from a peer. */
@@ -23,6 +27,13 @@ export interface MachineVersions {
   readonly allowed: number
   readonly inForce: number
 }
+
+/**
+ * What a node asks of another one outside the mesh. `identify` asks nothing but the handshake. The others are for the
+ * leader: to add the caller as a `learner` or a `voter`, to store a member's `address`, or to let it `leave`.
+ */
+export const memberCalls = ['identify', 'learner', 'voter', 'address', 'leave'] as const
+export type MemberCall = (typeof memberCalls)[number]
 
 export interface PeerIdentity {
   readonly node: string
@@ -41,6 +52,8 @@ export interface PeerIdentity {
    * not cover this field.
    */
   readonly place?: string | undefined
+  /** The address that the node advertises. The HMAC covers it only in a call. */
+  readonly url?: string | undefined
   /**
    * The receiver's newest boot id, according to the sender's log. If the receiver's data directory does not know that
    * boot, the directory is an old copy. The handshake's HMAC does not cover this field.
@@ -70,12 +83,14 @@ export function selfOf(
   directory: Pick<PeerIdentity, 'incarnation' | 'bootId' | 'clusterId' | 'joined'> & { readonly nodeId: string },
   place: string | undefined,
   machine: () => MachineVersions,
+  url?: string,
 ): PeerIdentity {
   return {
     get machine() {
       return machine()
     },
     ...(place !== undefined && { place: place.slice(0, PLACE_LENGTH_MAX) }),
+    ...(url !== undefined && { url }),
     node: directory.nodeId,
     incarnation: directory.incarnation,
     bootId: directory.bootId,
@@ -103,11 +118,11 @@ export class Acceptance {
 
   /** A dialer of release 0.7.0 trims its secret only if the challenge has `trims`. */
   challenge(): Uint8Array {
-    return encode({ version: PEER_VERSION, nonce: this.#nonce, trims: true })
+    return encode({ version: PEER_VERSION, nonce: this.#nonce, trims: true, calls: true })
   }
 
   /** Checks the dialer's answer. Throws an Error that says what is wrong. */
-  accept(answer: Uint8Array): { peer: PeerIdentity; reply: Uint8Array } {
+  accept(answer: Uint8Array): { peer: PeerIdentity; call: MemberCall | undefined; reply: Uint8Array } {
     const { cluster, secret } = this.#options
     const self = { ...this.#options.self }
     const received = fields(answer)
@@ -118,16 +133,18 @@ export class Acceptance {
     if (received.cluster !== cluster) {
       throw new Error(`${who} belongs to cluster '${String(received.cluster)}', and '${self.node}' to '${cluster}'`)
     }
-    if (received.to !== self.node)
+    const call = memberCalls.find((each) => each === received.call)
+    if (call === undefined && received.to !== self.node)
       throw new Error(`${who} was looking for node '${String(received.to)}', this is '${self.node}'`)
     const peer = identity(received)
     const nonces = [this.#nonce, String(received.nonce)]
-    if (!isProof(received.proof, proof(secret, 'dialer', cluster, nonces, peer, self.node)))
+    const wanted = call === undefined ? self.node : [call, peer.url]
+    if (!isProof(received.proof, proof(secret, 'dialer', cluster, nonces, peer, wanted)))
       throw new Error(`${who} does not know the cluster secret`)
     checkCluster(self, peer)
     checkMachine(this.#options, peer)
     const own = proof(secret, 'acceptor', cluster, nonces, self, peer.node)
-    return { peer, reply: encode({ ...toWire(this.#options, self, peer.node), proof: own }) }
+    return { peer, call, reply: encode({ ...toWire(this.#options, self, peer.node), proof: own }) }
   }
 }
 
@@ -135,12 +152,15 @@ export class Acceptance {
 export class Dialing {
   readonly #options: HandshakeOptions
   readonly #to: string
+  readonly #call: MemberCall | undefined
   readonly #nonce = randomBytes(16).toString('hex')
   #nonces: readonly string[] = []
 
-  constructor(options: HandshakeOptions, to: string) {
+  /** `to` is the id of the node that must answer, or the call that any node may answer. */
+  constructor(options: HandshakeOptions, to: string | { readonly call: MemberCall }) {
     this.#options = options
-    this.#to = to
+    this.#to = typeof to === 'string' ? to : ''
+    this.#call = typeof to === 'string' ? undefined : to.call
   }
 
   answer(challenge: Uint8Array): Uint8Array {
@@ -150,8 +170,13 @@ export class Dialing {
     if (challenged.version !== PEER_VERSION)
       throw new Error(`peer version ${String(challenged.version)} is not ${PEER_VERSION}`)
     this.#nonces = [String(challenged.nonce), this.#nonce]
-    const own = proof(secret, 'dialer', cluster, this.#nonces, self, this.#to)
-    const sent = toWire(this.#options, self, this.#to)
+    const call = this.#call
+    if (call !== undefined && challenged.calls !== true)
+      throw new Error(
+        `the node runs ${PREVIOUS_RELEASE} or an older release: upgrade the cluster, and finalize the upgrade`,
+      )
+    const own = proof(secret, 'dialer', cluster, this.#nonces, self, call === undefined ? this.#to : [call, self.url])
+    const sent = { ...toWire(this.#options, self, this.#to), ...(call && { call }) }
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })
   }
 
@@ -160,7 +185,8 @@ export class Dialing {
     const { cluster, secret, self } = this.#options
     const received = fields(reply)
     const peer = identity(received)
-    if (peer.node !== this.#to) throw new Error(`dialed '${this.#to}' but '${peer.node}' answered`)
+    if (this.#call === undefined && peer.node !== this.#to)
+      throw new Error(`dialed '${this.#to}' but '${peer.node}' answered`)
     if (!isProof(received.proof, proof(secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
       throw new Error(`${nameOf(peer.node)} does not know the cluster secret`)
     }
@@ -176,7 +202,7 @@ function proof(
   cluster: string,
   nonces: readonly string[],
   sender: PeerIdentity,
-  receiver: string,
+  receiver: string | readonly (string | undefined)[],
 ): string {
   const { node, incarnation, bootId, clusterId = null, joined } = sender
   const signed = [side, cluster, ...nonces, node, incarnation, bootId, clusterId, joined, receiver]
@@ -256,7 +282,9 @@ function identity(received: Record<string, unknown>): PeerIdentity {
   ) {
     throw new Error('peer sent no valid identity')
   }
+  const url = parseMemberUrl(received.url)
   return {
+    ...(url !== undefined && { url }),
     node,
     incarnation,
     bootId: bootId as number,

@@ -8,6 +8,10 @@
  * need not wait for a lease to expire. Of two processes with the same node id, the mesh keeps one and sends the other
  * the reason for its rejection (duplicate-id.ts).
  *
+ * The peers are the nodes that `follow` has named last, and guests. A guest has dialed in, or was a member, and stays
+ * while it is connected. It may be a member that this node's log does not list yet, or a node that has yet to learn of
+ * its removal.
+ *
  * The mesh does not retransmit. Raft and the router do.
  */
 import type { Member, Message, Transport } from '../../raft/index.ts'
@@ -22,8 +26,9 @@ import {
   type FetchRequest,
   type FetchResponse,
 } from './fetch-codec.ts'
-import { isOfAnotherCluster, type PeerIdentity } from './handshake.ts'
+import { isOfAnotherCluster, type MemberCall, type PeerIdentity } from './handshake.ts'
 import { Listener } from './listener.ts'
+import { type CallResult, MemberCaller } from './member-calls.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
 import type { PeerConnection } from './peer-connection.ts'
 import type { MeshNode } from './ports.ts'
@@ -45,7 +50,6 @@ type Direction = 'dialed' | 'accepted'
 
 interface Peer {
   readonly id: string
-  readonly url: string
   readonly dialer: Dialer
   dialed: PeerConnection | undefined
   accepted: PeerConnection | undefined
@@ -101,14 +105,19 @@ const DIAL_INS_MAX = 6
 /** A refused peer dials again within a second. So one that has not been refused for this long has stopped. */
 const OUTDATED_MS = 5_000
 
+/** With this many peers, no further guest is accepted. */
+const PEERS_MAX = 64
+
 export class Mesh implements Transport {
   readonly #options: MeshOptions
   /** The parts of the node that receive the mesh's messages. Set by `start`, before any connection exists. */
   #node!: MeshNode
   readonly #peers = new Map<string, Peer>()
   readonly #listener: Listener
+  readonly #caller: MemberCaller
   /** When each member was last refused because of its release, monotonic milliseconds. */
   readonly #outdatedAtMs = new Map<string, number>()
+  #isStarted = false
   #isStopped = false
 
   constructor(given: MeshOptions) {
@@ -116,40 +125,91 @@ export class Mesh implements Transport {
       ...given,
       knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node),
       excusesSilence: () => this.#node.replica.driver.excusesSilence,
-      onOutdated: (node: string) => void (given.peers.has(node) && this.#outdatedAtMs.set(node, given.clock.now())),
+      onOutdated: (node: string) => void (this.#peers.has(node) && this.#outdatedAtMs.set(node, given.clock.now())),
     }
     this.#options = options
-    this.#listener = new Listener(options, (connection) => this.#onConnection(connection, 'accepted'))
-    for (const [id, url] of options.peers) {
-      const dialer = new Dialer(options, id, url, {
-        onConnection: (connection) => this.#onConnection(connection, 'dialed'),
-        onRefused: () => this.#refused(id),
-      })
-      const connections = { dialed: undefined, accepted: undefined }
-      this.#peers.set(id, {
-        id,
-        url,
-        dialer,
-        ...connections,
-        fallbackUsedMs: Number.NEGATIVE_INFINITY,
-        stopping: undefined,
-        down: false,
-        caller: undefined,
-        calls: 0,
-        refused: undefined,
-        why: '',
-      })
-    }
+    this.#caller = new MemberCaller(options)
+    this.#listener = new Listener(options, {
+      urlOf: (peer) => this.urlOf(peer.node) ?? this.#guestUrl(peer),
+      onConnection: (connection) => this.#onConnection(connection, 'accepted'),
+      onCall: (caller, call) => this.#node.admission.answer(caller, call),
+    })
+    this.follow(options.peers)
   }
 
   start(node: MeshNode): void {
     this.#node = node
+    this.#isStarted = true
     for (const { dialer } of this.#peers.values()) dialer.start()
+  }
+
+  /** Dials these nodes from now on, and forgets the other peers that are not connected. Call it regularly. */
+  follow(urls: ReadonlyMap<string, string>): void {
+    if (this.#isStopped) return
+    for (const [id, url] of urls) {
+      const { dialer, dialed } = this.#peers.get(id) ?? this.#addPeer(id, url)
+      if (dialer.url === url) continue
+      dialer.moveTo(url)
+      dialed?.close()
+    }
+    for (const { id, dialer } of this.#peers.values()) {
+      if (urls.has(id) || this.connected(id)) continue
+      dialer.stop()
+      this.#peers.delete(id)
+      this.#outdatedAtMs.delete(id)
+    }
+  }
+
+  #addPeer(id: string, url: string): Peer {
+    const peer: Peer = {
+      id,
+      dialer: new Dialer(this.#options, id, url, {
+        onConnection: (connection) => this.#onConnection(connection, 'dialed'),
+        onRefused: () => this.#refused(id),
+      }),
+      dialed: undefined,
+      accepted: undefined,
+      fallbackUsedMs: Number.NEGATIVE_INFINITY,
+      stopping: undefined,
+      down: false,
+      caller: undefined,
+      calls: 0,
+      refused: undefined,
+      why: '',
+    }
+    this.#peers.set(id, peer)
+    if (this.#isStarted) peer.dialer.start()
+    return peer
+  }
+
+  #guestUrl(peer: PeerIdentity): string | undefined {
+    const hasRoom = this.#peers.size < PEERS_MAX && peer.node !== this.#options.self.node
+    return hasRoom ? this.#node.addresses.ofGuest(peer) : undefined
+  }
+
+  #addGuest(identity: PeerIdentity): Peer | undefined {
+    const url = this.#guestUrl(identity)
+    return url === undefined ? undefined : this.#addPeer(identity.node, url)
+  }
+
+  get self(): PeerIdentity {
+    return this.#options.self
+  }
+
+  /** The address at which this node dials the peer. */
+  urlOf(peer: string): string | undefined {
+    return this.#peers.get(peer)?.dialer.url
+  }
+
+  /** Calls the node at `url`, which need not be a peer. Resolves with the reason if it gives no answer. */
+  call(url: string, call: MemberCall): Promise<CallResult | string> {
+    return this.#caller.call(url, call)
   }
 
   stop(): void {
     this.#isStopped = true
     this.#listener.stop()
+    this.#caller.stop()
     for (const { dialer, dialed, accepted } of this.#peers.values()) {
       dialer.stop()
       dialed?.close()
@@ -307,7 +367,7 @@ export class Mesh implements Transport {
    */
   #onConnection(connection: PeerConnection, direction: Direction): void {
     if (this.#isStopped) return connection.close()
-    const peer = this.#peers.get(connection.peer.node)
+    const peer = this.#peers.get(connection.peer.node) ?? this.#addGuest(connection.peer)
     if (peer === undefined) {
       this.#options.logger.warn('refused a peer that is not a member', { peer: connection.peer.node })
       connection.close()
@@ -339,7 +399,7 @@ export class Mesh implements Transport {
         peer,
         connection,
         direction,
-        `'${peer.id}' is another directory, and yours does not answer at ${peer.url}`,
+        `'${peer.id}' is another directory, and yours does not answer at ${peer.dialer.url}`,
       )
     } else this.#adopt(peer, connection, direction)
   }
@@ -430,7 +490,7 @@ export class Mesh implements Transport {
   #logRejection(peer: Peer, why: string): void {
     if (why === '' || why === peer.why) return
     peer.why = why
-    this.#options.logger.warn('a peer refuses this node', { peer: peer.id, url: peer.url, why })
+    this.#options.logger.warn('a peer refuses this node', { peer: peer.id, url: peer.dialer.url, why })
   }
 
   #refused(id: string): void {

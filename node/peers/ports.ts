@@ -5,7 +5,8 @@
 import type { RaftDriver } from '../../raft/index.ts'
 import type { Listing } from './duplicate-id.ts'
 import type { FetchRequest, FetchResponse } from './fetch-codec.ts'
-import type { PeerIdentity } from './handshake.ts'
+import type { MemberCall, PeerIdentity } from './handshake.ts'
+import type { CallAnswer } from './member-calls.ts'
 import type { Replacement } from './replaced-codec.ts'
 import type { PeerNote, PeerReply, PeerRequest } from './request-codec.ts'
 
@@ -23,6 +24,9 @@ export interface MeshNode {
   readonly space: SpaceInbox
   readonly replacer: MemberRegister
   readonly dataLossGuard: BootWitness
+  /** Returns the address of a node that has dialed in and is no known member, or undefined if it must be refused. */
+  readonly addresses: { ofGuest(peer: PeerIdentity): string | undefined }
+  readonly admission: { answer(caller: PeerIdentity, call: MemberCall): Promise<CallAnswer> }
 }
 
 /** Receives the log frames that other nodes forward to the leader. `Proposer` implements it. */

@@ -5,6 +5,8 @@
  *
  * If the node's address refuses connections, its process is down. The sessions of its in-process clients, such as the
  * AMQP adapter, are then detached at once. Other clients still have the grace period to move to another node.
+ *
+ * A node that is no longer a member is lost without a grace period, connected or not, since it serves nobody.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
@@ -17,7 +19,9 @@ export interface FailureDetectorOptions {
   readonly group: number
   readonly machine: Machine
   readonly graceMs: number
-  readonly others: readonly string[]
+  readonly own: string
+  /** The ids of the members, including those whose addition or removal is not applied yet. */
+  readonly members: () => readonly string[]
   readonly mesh: Pick<Mesh, 'connected' | 'down'>
   readonly proposer: Pick<Proposer, 'gather'>
 }
@@ -38,7 +42,7 @@ export class FailureDetector {
     this.stop()
     const { clock, graceMs } = this.#options
     this.#stopPolling = every(clock, Math.max(1, graceMs / POLLS_PER_GRACE), () => this.#poll())
-    for (const node of this.#options.others) this.#detachLocalSessions(node)
+    for (const node of this.#options.members()) this.#detachLocalSessions(node)
   }
 
   stop(): void {
@@ -60,21 +64,21 @@ export class FailureDetector {
   }
 
   #poll(): void {
-    const { clock, graceMs, group, machine, mesh, others, proposer } = this.#options
+    const { clock, graceMs, group, machine, members, mesh, own, proposer } = this.#options
     const nowMs = clock.now()
-    for (const node of others) {
-      if (mesh.connected(node)) {
+    const ids = new Set([own, ...members()])
+    for (const node of this.#missing.keys()) if (!ids.has(node)) this.#missing.delete(node)
+    for (const node of ids) {
+      if (node === own || mesh.connected(node)) {
         this.#missing.delete(node)
         continue
       }
       this.#detachLocalSessions(node)
-      const sinceMs = this.#missing.get(node) ?? nowMs
-      this.#missing.set(node, sinceMs)
-      if (nowMs - sinceMs < graceMs) continue
-      for (const boot of machine.sessions.boots()) {
-        if (boot.node !== node || boot.lost) continue
-        proposer.gather(encodeNodeCommand(group, { type: 'nodeLost', node, bootId: boot.bootId }))
-      }
+      if (!this.#missing.has(node)) this.#missing.set(node, nowMs)
+    }
+    for (const { node, bootId, lost } of machine.sessions.boots()) {
+      if (lost || (ids.has(node) && nowMs - (this.#missing.get(node) ?? nowMs) < graceMs)) continue
+      proposer.gather(encodeNodeCommand(group, { type: 'nodeLost', node, bootId }))
     }
   }
 }

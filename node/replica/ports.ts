@@ -18,6 +18,8 @@ export interface ReplicaNode {
   readonly readiness: ReplicaObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
+  /** `AddressBook`: has the addresses for a new cluster's first entry, and makes the mesh follow the membership. */
+  readonly addresses: { toStore(id: NodeId): string | undefined; update(): void }
 }
 
 /**

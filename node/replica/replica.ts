@@ -27,7 +27,7 @@ import { featureVersions } from '../../wire/features.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import { nextTurn, runInSlices } from '../base/time-slice.ts'
-import type { NodeConfig } from '../config/config.ts'
+import { foundersOf, type NodeConfig } from '../config/config.ts'
 import { peerTimeoutOf } from '../config/peer-timeout.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import { ExpiryLog } from '../logging/audit.ts'
@@ -183,7 +183,8 @@ export class Replica implements StateMachine {
       group: group.id,
       machine: this.machine,
       graceMs: config.nodeGraceMs,
-      others: Object.keys(config.cluster).filter((id) => id !== boot.node),
+      own: boot.node,
+      members: () => [this.#membership, this.driver.status().membership].flatMap(allMembers).map(({ id }) => id),
       mesh,
       proposer: this.proposer,
     })
@@ -201,7 +202,7 @@ export class Replica implements StateMachine {
   #makeDriver(): RaftDriver {
     const { boot, clock, config, doubt, identity, log, mesh, generateClusterId, onFatal, random, recovered } =
       this.#options
-    const memberIds = Object.keys(config.cluster)
+    const memberIds = foundersOf(config)
     return new RaftDriver({
       id: boot.node,
       incarnation: identity.incarnation,
@@ -217,6 +218,8 @@ export class Replica implements StateMachine {
       // A new cluster's machine version depends on what its members support. This node knows that from the peer
       // handshakes, because all members take part in the first election.
       bootstrapMachineVersion: () => this.#node.machineUpgrade.foundingVersion(memberIds),
+      bootstrapUrl: (id, version) =>
+        version >= featureVersions.addresses ? this.#node.addresses.toStore(id) : undefined,
       tickMs: config.tickMs,
       tuning: {
         heartbeatTicks: Math.round(config.heartbeatMs / config.tickMs),
@@ -542,7 +545,7 @@ export class Replica implements StateMachine {
   }
 
   #applyMembership(entry: Entry): void {
-    const { boot, identity, mesh, onFatal } = this.#options
+    const { boot, clock, identity, mesh, onFatal } = this.#options
     const membership = decodeMembership(entry.data)
     const { clusterId, voters, votersOutgoing, learners, machineVersion } = membership
     if (machineVersion !== undefined) this.machine.raise(machineVersion)
@@ -555,6 +558,8 @@ export class Replica implements StateMachine {
     identity.setClusterId(clusterId).then(() => mesh.clusterKnown(), onFatal)
     if (this.#member !== 'none') identity.markJoined().catch(onFatal)
     this.#node.readiness.onMembership(this.#member)
+    // The mesh may call Raft's driver, which is calling this method.
+    clock.defer(() => this.#node.addresses.update())
   }
 
   /**
@@ -569,7 +574,7 @@ export class Replica implements StateMachine {
       ? 'bootstrapped a new cluster, which is empty'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'
     // A cluster of several nodes on loopback is only a trial, so log this at the level `info`.
-    const level = config.loopbackOnly && voters.length > 1 ? 'info' : 'warn'
+    const level = config.loopbackOnly && (voters.length > 1 || !isFounder) ? 'info' : 'warn'
     config.logger[level](
       `${what}; if this node had data before, check that the volume of its data directory is mounted`,
       {

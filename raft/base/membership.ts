@@ -13,6 +13,10 @@ import { type Entry, EntryType, type Incarnation, type LogIndex, type NodeId } f
 export interface Member {
   readonly id: NodeId
   readonly incarnation: Incarnation
+  /** The address at which the other members reach this one. Raft only stores it. */
+  readonly url?: string
+  /** On a learner that has joined by itself: the role that it has asked for. Raft only stores it. */
+  readonly joinsAs?: 'learner' | 'voter'
 }
 
 export interface Membership extends Electorate<Member> {
@@ -25,6 +29,8 @@ export interface Membership extends Electorate<Member> {
    * version.
    */
   readonly machineVersion?: number
+  /** The members with an address that were removed last, oldest first. Absent if there are none. */
+  readonly removed?: readonly Member[]
 }
 
 /** All members that get the log. An id that is both voter and outgoing voter appears twice. */
@@ -52,31 +58,40 @@ export function isImpostor(membership: Membership, { id, incarnation }: Member):
 }
 
 /**
- * The first format of a membership, which has no machine version. A release that knows only this format stops when it
- * reads a newer format, before it applies an entry.
+ * The formats of a membership. They are on disk and on the wire: keep a reader for each. A release stops when it reads a
+ * format that it does not know, before it applies an entry. So a membership is written in the oldest one that holds it.
  */
-const FIRST_FORMAT_VERSION = 1
-/**
- * The newest membership format. It is on disk and on the wire: keep a reader for the previous formats when you change
- * it.
- */
-const FORMAT_VERSION = 2
+const Format = { first: 1, withMachineVersion: 2, withAddresses: 3 } as const
+
+/** The codes of `Member.joinsAs`. Never renumber them. */
+const JOINS_AS = [undefined, 'learner', 'voter'] as const
 
 /**
- * Format version u8; machine version u16, from format 2 on; cluster id; then three lists, each a u16 count followed by
- * id and incarnation of each member. A string is a u16 length followed by UTF-8.
+ * Format u8; machine version u16, from format 2 on; cluster id; then the lists of voters, outgoing voters and learners,
+ * and in format 3 that of removed members. A list is a u16 count followed by id and incarnation of each member, and in
+ * format 3 by its URL, which may be empty, and `joinsAs` as a u8. A string is a u16 length followed by UTF-8.
  */
 export function encodeMembership(membership: Membership): Uint8Array {
+  const { machineVersion, removed = [] } = membership
   const lists = [membership.voters, membership.votersOutgoing, membership.learners]
-  const { machineVersion } = membership
-  const bytes: number[] = [machineVersion === undefined ? FIRST_FORMAT_VERSION : FORMAT_VERSION]
-  if (machineVersion !== undefined) putUint16(bytes, machineVersion)
+  const hasAddresses = removed.length > 0 || allMembers(membership).some(({ url, joinsAs }) => url || joinsAs)
+  const bytes: number[] = []
+  if (machineVersion === undefined) {
+    invariant(!hasAddresses, 'membership: addresses without a machine version')
+    bytes.push(Format.first)
+  } else {
+    bytes.push(hasAddresses ? Format.withAddresses : Format.withMachineVersion)
+    putUint16(bytes, machineVersion)
+  }
   putString(bytes, membership.clusterId)
-  for (const list of lists) {
+  for (const list of hasAddresses ? [...lists, removed] : lists) {
     putUint16(bytes, list.length)
-    for (const member of list) {
-      putString(bytes, member.id)
-      putString(bytes, member.incarnation)
+    for (const { id, incarnation, url = '', joinsAs } of list) {
+      putString(bytes, id)
+      putString(bytes, incarnation)
+      if (!hasAddresses) continue
+      putString(bytes, url)
+      bytes.push(JOINS_AS.indexOf(joinsAs))
     }
   }
   return Uint8Array.from(bytes)
@@ -99,17 +114,19 @@ function putString(bytes: number[], text: string): void {
  */
 export function decodeMembership(data: Uint8Array): Membership {
   const reader = new Reader(data)
-  const version = reader.uint8()
-  const isKnown = version === FIRST_FORMAT_VERSION || version === FORMAT_VERSION
-  invariant(isKnown, () => `membership: format ${version} is unknown to this program`)
-  const raised = version === FORMAT_VERSION && { machineVersion: reader.uint16() }
+  const format = reader.uint8()
+  const isKnown = format >= Format.first && format <= Format.withAddresses
+  invariant(isKnown, () => `membership: format ${format} is unknown to this program`)
+  const hasAddresses = format === Format.withAddresses
+  const raised = format !== Format.first && { machineVersion: reader.uint16() }
   const clusterId = reader.text()
-  const voters = reader.members()
-  const votersOutgoing = reader.members()
-  const learners = reader.members()
+  const voters = reader.members(hasAddresses)
+  const votersOutgoing = reader.members(hasAddresses)
+  const learners = reader.members(hasAddresses)
+  const removed = hasAddresses ? reader.members(true) : []
   reader.end()
   invariant(voters.length > 0, 'membership: without voters')
-  return { clusterId, voters, votersOutgoing, learners, ...raised }
+  return { clusterId, voters, votersOutgoing, learners, ...raised, ...(removed.length > 0 && { removed }) }
 }
 
 class Reader {
@@ -140,10 +157,19 @@ class Reader {
     return new TextDecoder().decode(this.#take(this.uint16()))
   }
 
-  members(): Member[] {
+  members(hasAddresses: boolean): Member[] {
     const members: Member[] = []
-    for (let left = this.uint16(); left > 0; left--) members.push({ id: this.text(), incarnation: this.text() })
+    for (let left = this.uint16(); left > 0; left--) {
+      members.push({ id: this.text(), incarnation: this.text(), ...(hasAddresses && this.#address()) })
+    }
     return members
+  }
+
+  #address(): Pick<Member, 'url' | 'joinsAs'> {
+    const [url, code] = [this.text(), this.uint8()]
+    invariant(code < JOINS_AS.length, () => `membership: the role ${code} is unknown`)
+    const joinsAs = JOINS_AS[code]
+    return { ...(url !== '' && { url }), ...(joinsAs && { joinsAs }) }
   }
 
   end(): void {

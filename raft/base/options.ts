@@ -39,7 +39,10 @@ export interface RaftOptions {
   readonly id: NodeId
   /** The id of this node's data directory. It tells a wiped node from the earlier member with the same node id. */
   readonly incarnation: Incarnation
-  /** The ids of all configured members, this one included, in any order. Used only until the log names the members. */
+  /**
+   * The ids of the members that bootstrap the cluster, this one included, in any order. Used only until the log names the
+   * members. Empty if this node must not bootstrap a cluster.
+   */
   readonly memberIds: readonly NodeId[]
   readonly recovered: RecoveredLog
   /**
@@ -63,5 +66,7 @@ export interface RaftOptions {
    * begins with the first version. While it returns `unknown`, this node does not win the first election.
    */
   readonly bootstrapMachineVersion?: () => number | undefined | 'unknown'
+  /** Returns the address of a member of a new cluster with this machine version. Default: entry 1 has no addresses. */
+  readonly bootstrapUrl?: (id: NodeId, machineVersion: number) => string | undefined
   readonly tuning?: Partial<RaftTuning>
 }

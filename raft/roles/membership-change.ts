@@ -19,7 +19,15 @@
  */
 
 import { invariant } from '../base/invariant.ts'
-import { allMembers, encodeMembership, isAmong, isVoter, type Member, type Membership } from '../base/membership.ts'
+import {
+  allMembers,
+  encodeMembership,
+  isAmong,
+  isSameMember,
+  isVoter,
+  type Member,
+  type Membership,
+} from '../base/membership.ts'
 import type { VoteRequest } from '../base/message.ts'
 import { EntryType, type LogIndex, type NodeId } from '../base/types.ts'
 import { Progress } from '../state/progress.ts'
@@ -27,8 +35,10 @@ import type { RaftState } from '../state/state.ts'
 import { senderOf } from './follower.ts'
 
 export type MembershipChange =
-  /** Starts to send the log to this member. It replaces another learner of the same id. */
+  /** Starts to send the log to this member. It replaces another learner of the same id, and inherits the id's address. */
   | { readonly type: 'addLearner'; readonly member: Member }
+  /** Sets the given `url` and `joinsAs` of members that are listed with exactly these incarnations. No quorum changes. */
+  | { readonly type: 'update'; readonly members: readonly Member[] }
   /** Makes a learner a voter. If an older incarnation of its id is a voter, the learner replaces it. */
   | { readonly type: 'promote'; readonly id: NodeId }
   /** Removes the voter and the learner that are listed under this id. */
@@ -65,6 +75,9 @@ const REMOVAL_GRACE_ELECTIONS = 10
 /** The most removed members that get the log at the same time. */
 const REMOVED_PEERS_MAX = 16
 
+/** How many removed members a membership remembers. */
+const REMOVED_MEMBERS_MAX = 32
+
 /**
  * Begins a membership change and returns the index of its first entry, or why it is rejected. The change is permanent
  * once that entry is committed. If the voters change, the leader later appends a second entry that drops the old
@@ -85,6 +98,8 @@ function nextMembership(state: RaftState, current: Membership, change: Membershi
   switch (change.type) {
     case 'addLearner':
       return withLearner(current, change.member)
+    case 'update':
+      return withUpdated(current, change.members)
     case 'promote':
       return withPromoted(state, current, change.id)
     case 'remove':
@@ -98,7 +113,23 @@ function nextMembership(state: RaftState, current: Membership, change: Membershi
 
 function withLearner(current: Membership, member: Member): Membership | ChangeRejection {
   if (isAmong(allMembers(current), member)) return 'alreadyMember'
-  return { ...current, learners: [...current.learners.filter(({ id }) => id !== member.id), member] }
+  const isOther = ({ id }: Member) => id !== member.id
+  const previous = allMembers(current).findLast(({ id }) => id === member.id)
+  return {
+    ...current,
+    learners: [...current.learners.filter(isOther), { ...previous, ...member }],
+    removed: current.removed?.filter((each) => !isSameMember(each, member)) ?? [],
+  }
+}
+
+function withUpdated(current: Membership, members: readonly Member[]): Membership | ChangeRejection {
+  if (!members.every((member) => isAmong(allMembers(current), member))) return 'unknownMember'
+  const updated = (member: Member) => ({ ...member, ...members.find((each) => isSameMember(each, member)) })
+  return { ...current, voters: current.voters.map(updated).map(asVoter), learners: current.learners.map(updated) }
+}
+
+function asVoter({ joinsAs: _, ...voter }: Member): Member {
+  return voter
 }
 
 function withPromoted(state: RaftState, current: Membership, id: NodeId): Membership | ChangeRejection {
@@ -107,7 +138,7 @@ function withPromoted(state: RaftState, current: Membership, id: NodeId): Member
   if (!isCaughtUp(state, learner)) return 'notCaughtUp'
   return {
     ...current,
-    voters: [...current.voters.filter((voter) => voter.id !== id), learner],
+    voters: [...current.voters.filter((voter) => voter.id !== id), asVoter(learner)],
     votersOutgoing: current.voters,
     learners: current.learners.filter((member) => member !== learner),
   }
@@ -143,7 +174,11 @@ function without(current: Membership, id: NodeId): Membership | ChangeRejection 
   if (voters.length === 0) return 'lastVoter'
   const isVoterGone = voters.length < current.voters.length
   if (!isVoterGone && learners.length === current.learners.length) return 'unknownMember'
-  return { ...current, voters, votersOutgoing: isVoterGone ? current.voters : [], learners }
+  // A member without an address is not remembered, since that would need a format that older releases cannot read.
+  const gone = allMembers(current).filter((member) => member.id === id && member.url !== undefined)
+  const removed = [...(current.removed ?? []), ...gone.map(({ incarnation }) => ({ id, incarnation }))]
+  const votersOutgoing = isVoterGone ? current.voters : []
+  return { ...current, voters, votersOutgoing, learners, removed: removed.slice(-REMOVED_MEMBERS_MAX) }
 }
 
 /**

@@ -46,8 +46,9 @@ export class RaftState {
   readonly tuning: RaftTuning
   readonly generateClusterId: () => string
   readonly bootstrapMachineVersion: RaftOptions['bootstrapMachineVersion']
-  /** Whether the data directory has belonged to a cluster, even if the log is empty now. */
-  readonly bootstrapped: boolean
+  readonly bootstrapUrl: RaftOptions['bootstrapUrl']
+  /** False for a node that joins, and if the data directory has belonged to a cluster, even if the log is empty now. */
+  readonly mayBootstrap: boolean
   readonly log: RaftLog
   readonly memberships = new MembershipHistory()
   readonly timer: ElectionTimer
@@ -118,7 +119,8 @@ export class RaftState {
     this.tuning = { ...RAFT_DEFAULTS, ...options.tuning }
     this.generateClusterId = options.generateClusterId
     this.bootstrapMachineVersion = options.bootstrapMachineVersion
-    this.bootstrapped = options.bootstrapped === true
+    this.bootstrapUrl = options.bootstrapUrl
+    this.mayBootstrap = options.bootstrapped !== true && options.memberIds.length > 0
     this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
     // Ignore the stored commit index if this node may have lost synced state (a *doubt*). The log may then hold old
     // entries whose replacements were lost, and the commit index may refer to the replacements.
@@ -228,7 +230,7 @@ export class RaftState {
    */
   get mayCampaign(): boolean {
     const { membership, memberships } = this
-    if (membership === undefined) return !this.bootstrapped
+    if (membership === undefined) return this.mayBootstrap
     if (isVoter(membership, this.self)) return true
     if (isAmong(membership.learners, this.self)) return false
     const isPending = memberships.currentIndex > this.log.commitIndex && this.#doubt === 0

@@ -117,6 +117,7 @@ class HandMadeSource implements AdminSource {
       firstIndex: 5,
       checkpointIndex: 9,
       doubt: 0,
+      spareVoters: 1,
       peers: [{ id: 'n2', lagEntries: 3 }],
     }
     const storage = {

@@ -119,7 +119,7 @@ describe('wrong arguments are reported on one line, with exit code 2', () => {
     [
       'a start without needed options',
       ['start', '--id', 'n1'],
-      /start needs --listen, --data, --cluster, or a --config/,
+      /start needs --listen, --data, --cluster or --join, or a --config/,
     ],
   ])('%s', async (_, args, message) => {
     const { code, stdout, stderr } = await runCli(args, { input: 'nope' })

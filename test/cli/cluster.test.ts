@@ -5,7 +5,8 @@ import { connect, createServer } from 'node:net'
 import path from 'node:path'
 import { pipeline } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
-import { type NodeOptions, type NodeStatus, startNode } from '../../node/index.ts'
+import type { NodeOptions, NodeStatus } from '../../node/index.ts'
+import { Node } from '../../node/server.ts'
 import { agreedLeader, get, isReady, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder, SMALL_SEGMENT_BYTES } from '../support/place.ts'
@@ -35,7 +36,11 @@ async function prepare(ids: readonly string[]): Promise<Setup> {
 /** Starts a node. Returns a function that stops it. */
 async function start({ urls, directory }: Setup, id: string, options: Partial<NodeOptions> = {}) {
   const place = { id, listen: new URL(urls[id]!).host, dataDir: path.join(directory, id), cluster: urls }
-  const node = await startNode({ ...quick, thread: false, segmentBytes: SMALL_SEGMENT_BYTES, ...place, ...options })
+  // As with `meshmq start`, a removed node keeps running.
+  const node = await Node.start(
+    { ...quick, segmentBytes: SMALL_SEGMENT_BYTES, ...place, ...options },
+    { outlivesRemoval: true },
+  )
   node.failed.catch(() => {})
   let stopped: Promise<void> | undefined
   const stop = () => {
@@ -73,6 +78,20 @@ async function hungServer(): Promise<string> {
 }
 
 describe('a change of the members', () => {
+  it('adds a node at an address that no member knows, and names a wrong address', async () => {
+    const { urls } = await startAll(['n1'])
+    const added = await prepare(['n2'])
+    await start(added, 'n2', { cluster: { ...urls, ...added.urls } })
+    const add = (...args: string[]) => cluster([urls.n1!], 'add', ...args)
+    expect((await add('n2', 'http://127.0.0.1:1')).stderr).toContain('url: must be ws://host:port')
+    expect((await add('n3', added.urls.n2!)).stderr).toContain("is 'n2', and not 'n3'")
+    expect(await add('n2', added.urls.n2!, '--promote')).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('voters    n1 n2\n'),
+    })
+    expect((await cluster([urls.n1!], 'status')).stdout).toContain(added.urls.n2)
+  })
+
   it('skips a removed node and one that hangs, and uses a node that knows the leader', async () => {
     const { urls } = await startAll(['n1', 'n2', 'n3'])
     const removed = await agreedLeader(Object.values(urls))

@@ -26,6 +26,10 @@ describe('parseNodeOptions', () => {
     const { logger, ...config } = parseNodeOptions(valid)
     expect(logger).toBe(silentLogger)
     expect(config).toEqual({
+      advertise: 'ws://127.0.0.1:7101',
+      hasSecret: false,
+      join: [],
+      voter: false,
       adapters: {},
       heapBudgetBytes: 0,
       proxyProtocol: [],
@@ -107,6 +111,16 @@ describe('parseNodeOptions', () => {
     ['a listen address without a port', { ...valid, listen: '127.0.0.1' }, /^listen: must be host:port/],
     ['an empty data directory', { ...valid, dataDir: '' }, /^dataDir: /],
     ['a cluster that is a list', { ...valid, cluster: ['ws://127.0.0.1:7101'] }, /^cluster: /],
+    ['neither cluster nor join', { ...valid, cluster: undefined }, /^cluster: must be given, or else join/],
+    ['a join that is no list', { ...valid, join: 'ws://127.0.0.1:1' }, /^join: must be a list of URLs/],
+    ['a join without a scheme', { ...valid, join: ['127.0.0.1:1'] }, /^join.0: must be ws:/],
+    ['a wildcard to advertise', { ...valid, advertise: 'ws://0.0.0.0:1' }, /^advertise: must be an address/],
+    [
+      'a join without an own address',
+      { ...valid, cluster: {}, listen: '127.0.0.1:0', join: ['ws://127.0.0.1:1'] },
+      /^advertise: must be given/,
+    ],
+    ['a remote join without a secret', { ...valid, join: ['ws://10.0.0.1:1'] }, /^secret: must be given/],
     ['an empty cluster', { ...valid, cluster: {} }, /^cluster: lacks this node's own id 'n1'/],
     ['a cluster without this node', { ...valid, id: 'n4' }, /^cluster: lacks this node's own id 'n4'/],
     ['two members with one URL', { ...valid, cluster: { n1: three.n1, n2: `${three.n1}/` } }, /^cluster: two members/],

@@ -79,12 +79,11 @@ describe('an operator', () => {
     await eventually(async () => (await statusOf(mesh.url('n4'))).member === 'voter')
 
     const leader = await mesh.leader()
+    const failed = expect(mesh.node(leader).failed).rejects.toThrow(`node '${leader}' was removed from the cluster`)
     const removed = await change(mesh, 'remove', { id: leader })
     expect(removed).toMatchObject({ status: 200, learners: [] })
     expect(removed.voters).not.toContain(leader)
-    await eventually(async () => (await statusOf(mesh.url(leader))).member === 'none')
-    const gone = await get(mesh.url(leader), '/readyz')
-    expect([gone.status, await gone.json()]).toEqual([503, expect.objectContaining({ status: 'unavailable' })])
+    await failed
     await mesh.stopNode(leader)
 
     const client = await mesh.clientOf(mesh.runningUrls)
@@ -102,8 +101,9 @@ describe('an operator', () => {
     await client.queue('q').declare()
     await client.queue('q').bind('a')
     const { term } = await statusOf(mesh.url(leader))
+    const failed = expect(mesh.node(removed).failed).rejects.toMatchObject({ code: 'Precondition' })
     expect(await change(mesh, 'remove', { id: removed })).toMatchObject({ status: 200 })
-    await eventually(async () => (await statusOf(mesh.url(removed))).sessions === 0)
+    await failed
     for (let n = 0; n < 20; n++) await client.publish('a', n)
     expect((await statusOf(mesh.url(stays))).sessions).toBe(1)
     // 50 more entries take longer than any election timeout.
@@ -129,13 +129,15 @@ describe('an operator', () => {
 })
 
 describe('a node that does not know the address of a member', () => {
-  it('lists the member without an address, and warns, but serves clients', async () => {
-    const mesh = await startWithSpare()
+  it('before the upgrade is finalized lists the member without one, and warns, but serves clients', async () => {
+    const mesh = closeAfterTest(await LoopbackMesh.startWithSpares({ ...quick, machineVersionMax: 9 }, 3, 1))
     await mesh.startNode('n4')
     const leads = await agreedLeader(mesh.urls.slice(0, 3))
     await eventually(async () => (await statusOf(mesh.url(leads))).members.at(-1)?.connected)
     expect(await change(mesh, 'add', { id: 'n4' }, mesh.url(leads))).toMatchObject({ status: 200 })
 
+    // A member that runs would tell its address when it dials in.
+    await mesh.stopNode('n4')
     await mesh.stopNode('n1')
     const warnings: unknown[] = []
     const none = () => {}

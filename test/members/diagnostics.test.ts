@@ -33,10 +33,12 @@ class Scene {
       config: {
         id: 'n1',
         cluster: { n1: 'ws://a:1', n2: 'ws://b:1', n3: 'ws://c:1' },
+        join: [],
         logger: { debug: none, info: none, warn, error: none },
       },
       replica: this.replica,
       founded,
+      ids: () => ['n1', 'n2', 'n3'],
       connected: (member) => member === 'n2',
       directoriesOf: () => [],
       newestMembership: () => this.replica.membership,

@@ -58,7 +58,7 @@ describe('the member replacer', () => {
       clock,
       logger: { ...silent, warn: (what) => void logged.push(what) },
       own: 'n1',
-      configured: ['n1', 'n2', 'n3', 'n4', 'n5'],
+      urlOf: (id) => (id <= 'n5' ? `ws://${id}:1` : undefined),
       driver: {
         status: () => ({ role, established: role === 'leader', membership }),
         changeMembership: (change) => {

@@ -28,14 +28,26 @@ class Leader {
   readonly operations = new MembershipOperations({
     clock: this.clock,
     own: 'n1',
-    configured: ['n1', 'n2', 'n3', 'n4', 'n5'],
+    addresses: { toStore: (id) => (id <= 'n5' ? `ws://${id}:1` : undefined), toDial: (url) => url },
+    identify: async () => 'it does not answer',
+    hasRoomForId: () => true,
     driver: {
       status: () => ({
         role: this.role,
         leader: this.leader,
         term: this.term,
+        membership: this.applied,
         peers: [
-          { id: 'n4', incarnation: 'n4-a', role: 'learner', matchIndex: 1, lagEntries: 77, mode: 'probe', doubt: 0 },
+          {
+            id: 'n4',
+            incarnation: 'n4-a',
+            role: 'learner',
+            matchIndex: 1,
+            lagEntries: 77,
+            mode: 'probe',
+            isReplicating: false,
+            doubt: 0,
+          },
         ],
       }),
       changeMembership: (change) => {

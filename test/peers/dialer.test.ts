@@ -28,7 +28,11 @@ function optionsOf(node: string): MeshOptions {
 
 describe('a dialer', () => {
   it('backs off exponentially from a peer that closes each link right after the handshake', async () => {
-    const listener = new Listener(optionsOf('n2'), (connection) => setImmediate(() => connection.close()))
+    const listener = new Listener(optionsOf('n2'), {
+      urlOf: () => undefined,
+      onConnection: (connection) => setImmediate(() => connection.close()),
+      onCall: async () => ({}),
+    })
     const peer = await openListeners(0, new PeerListener(listener))
     const connections: number[] = []
     await new Promise<void>((enough) => {

@@ -26,6 +26,18 @@ describe('the handshake of peers', () => {
     expect(shake(n1, n2)).toEqual({ seenByAcceptor: n1.self, seenByDialer: n2.self })
   })
 
+  it('of a call covers what is asked, and the address of the caller', () => {
+    const accept = (changes: object) => {
+      const acceptance = new Acceptance(n2)
+      const dialing = new Dialing({ ...n1, self: { ...n1.self, url: 'ws://a:1' } }, { call: 'learner' })
+      return acceptance.accept(encode({ ...(decode(dialing.answer(acceptance.challenge())) as object), ...changes }))
+    }
+    expect(accept({})).toMatchObject({ call: 'learner', peer: { url: 'ws://a:1' } })
+    for (const changes of [{ url: 'ws://b:1' }, { call: 'leave' }, { call: null, to: 'n2' }]) {
+      expect(() => accept(changes)).toThrow('does not know the cluster secret')
+    }
+  })
+
   it('refuses a dialer that does not know the secret', () => {
     expect(() => shake({ ...n1, secret: 'guess' }, n2)).toThrow('does not know the cluster secret')
   })

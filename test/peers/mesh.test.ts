@@ -62,6 +62,8 @@ class Station {
         replacementNotice: () => undefined,
         onReplaced: quiet,
       },
+      addresses: { ofGuest: () => undefined },
+      admission: { answer: async () => ({}) },
       dataLossGuard: {
         knownBootOf: () => 7,
         onKnownBoot: (from, bootId) => void this.known.push(`${from} ${bootId}`),

@@ -27,7 +27,8 @@ function scene(version = 5) {
     group: 0,
     machine: world.machine,
     graceMs: GRACE_MS,
-    others: ['n2'],
+    own: 'n1',
+    members: () => ['n1', 'n2'],
     mesh: { connected: () => false, down: () => peer.isDown },
     proposer: { gather: (frame) => void world.applyBytes(entryOf(world.timeMs, [frame])) },
   })

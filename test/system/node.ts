@@ -6,7 +6,7 @@
  */
 
 import type { ObjectStore } from '../../node/bucket/store.ts'
-import type { NodeConfig } from '../../node/config/config.ts'
+import type { BaseNodeOptions, NodeConfig } from '../../node/config/config.ts'
 import { connectionTimersOf } from '../../node/config/peer-timeout.ts'
 import { GROUP, type NodeCore } from '../../node/core/core.ts'
 import type { Logger } from '../../node/logging/logger.ts'
@@ -56,6 +56,15 @@ export const EPOCH_MS = 1_700_000_000_000
 /** More work than a short attempt of a Redis script can do. */
 const LONG_UNITS = 5_500_000
 
+/** A node's port is this plus its position among the ids. So a URL names the machine, whatever its address is. */
+const FIRST_PORT = 7101
+const FIRST_ADDRESS = '127.0.0.1'
+
+/** A dial to an address that the machine no longer has finds no listener. */
+function peerListener(address: string): string {
+  return address === FIRST_ADDRESS ? 'peer' : `peer@${address}`
+}
+
 /** Counts of a node's storage operations other than log appends. */
 export interface StorageWork {
   readonly checkpoints: number
@@ -88,6 +97,10 @@ export class SimulatedNode {
   release: Release
   /** The object store and the node's limit for local copies. Both take effect at the next start. */
   bucket: { readonly open: (clock: NodeClock, name: string) => ObjectStore; readonly localBytes: number } | undefined
+  /** The address at which the next process listens. */
+  address = FIRST_ADDRESS
+  /** How the next process finds the members. Default: its option `cluster` lists all nodes at their first addresses. */
+  membership: Pick<BaseNodeOptions, 'cluster' | 'join' | 'advertise' | 'voter'> | undefined
   /** The heap that the next process measures. Default: it measures none. */
   heap: Heap | undefined
   /** Draws the time for which a long attempt of a Redis script blocks this node. Default: it takes no time. */
@@ -108,6 +121,10 @@ export class SimulatedNode {
     this.#random = random
     const run = (callback: () => void) => this.#current?.host.clock.run(callback)
     this.disk = new DataDirectory(id, world.scheduler, random.fork(), run)
+  }
+
+  get url(): string {
+    return `ws://${this.address}:${FIRST_PORT + this.#world.ids.indexOf(this.id)}`
   }
 
   get isUp(): boolean {
@@ -300,12 +317,12 @@ export class SimulatedNode {
     const { ids, swarm } = this.#world
     const { program, machineVersionMax } = this.#installation
     const logger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
-    const port = (id: string) => 7101 + ids.indexOf(id)
+    const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://${FIRST_ADDRESS}:${FIRST_PORT + i}`]))
     return program.parseNodeOptions({
       id: this.id,
-      listen: `127.0.0.1:${port(this.id)}`,
+      listen: new URL(this.url).host,
       dataDir: '/',
-      cluster: Object.fromEntries(ids.map((id) => [id, `ws://127.0.0.1:${port(id)}`])),
+      ...(this.membership ?? { cluster }),
       logger,
       tickMs: swarm.tickMs,
       electionTimeoutMs: swarm.electionTimeoutMs,
@@ -346,7 +363,7 @@ export class SimulatedNode {
       clock,
       wallNow,
       segmentBytes: swarm.segmentBytes,
-      alone: ids.length === 1,
+      alone: ids.length === 1 && this.membership?.join === undefined,
       onFailure: (error) => {
         if (state.core === undefined) this.#fail(state, error)
         else state.core.fail(error)
@@ -377,6 +394,7 @@ export class SimulatedNode {
       generateNonce: () => random.below(2 ** 20),
       generateClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),
+      ...(swarm.vanishedAfterMs !== undefined && { vanishedAfterMs: swarm.vanishedAfterMs }),
       onFailed: (failure) => {
         // As in production: the core stops at once, and then the process exits.
         void core.stop()
@@ -386,7 +404,7 @@ export class SimulatedNode {
     state.core = core
     this.#blockInLongScripts(core, clock)
     network.listen(state.host, 'client', takeClient)
-    network.listen(state.host, 'peer', takePeer)
+    network.listen(state.host, peerListener(state.config.listen.host), takePeer)
     for (const [name, { take }] of Object.entries(adapters)) network.listen(state.host, name, take)
     state.adapters = Object.values(adapters)
     core.start()
@@ -408,17 +426,19 @@ export class SimulatedNode {
   }
 
   #links({ config, host }: ProcessState, random: () => number): Surroundings['links'] {
-    const { network } = this.#world
+    const { ids, network } = this.#world
     const { id, cluster, clusterName, secret, logger, peerBufferBytesMax } = config
-    const peers = Object.keys(cluster).filter((peer) => peer !== id)
     return {
       cluster: clusterName,
       secret,
       group: GROUP,
       clock: host.clock,
       random,
-      dial: (to, timeoutMs, handlers) => network.dial(host, to, 'peer', timeoutMs, handlers),
-      peers: new Map(peers.map((peer) => [peer, peer])),
+      dial: (url, timeoutMs, handlers) => {
+        const { hostname, port } = new URL(url)
+        network.dial(host, ids[Number(port) - FIRST_PORT] ?? 'nobody', peerListener(hostname), timeoutMs, handlers)
+      },
+      peers: new Map(Object.entries(cluster).filter(([peer]) => peer !== id)),
       logger,
       bufferBytesMax: peerBufferBytesMax,
       ...connectionTimersOf(config),

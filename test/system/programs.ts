@@ -42,7 +42,10 @@ interface CoreParts {
 function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['assemble'] {
   return ({ links, onSend, ...options }) => {
     const versions = () => core.machineUpgrade.versions
-    const mesh = new Mesh({ ...links, self: selfOf(options.storage.identity, undefined, versions) })
+    const mesh = new Mesh({
+      ...links,
+      self: selfOf(options.storage.identity, undefined, versions, options.config.advertise),
+    })
     const send = (message: Message) => onSend(message, () => mesh.send(message))
     const core: NodeCore = new NodeCore({ ...options, mesh: observed(mesh, { send }) })
     return {

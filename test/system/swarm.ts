@@ -128,6 +128,8 @@ export interface Swarm {
   readonly tickMs: number
   /** Undefined: the default. */
   readonly electionTimeoutMs?: number | undefined
+  /** Undefined: the default. */
+  readonly vanishedAfterMs?: number | undefined
   readonly nodeGraceMs: number
   readonly sessionLeaseMs: number
   readonly detachGraceMs: number

@@ -100,7 +100,7 @@ class Cluster {
     const mesh: Mesh = new Mesh({
       cluster: config.clusterName,
       secret: config.secret,
-      self: selfOf(storage.identity, undefined, () => core.machineUpgrade.versions),
+      self: selfOf(storage.identity, undefined, () => core.machineUpgrade.versions, config.advertise),
       group: GROUP,
       clock,
       random: () => random.fraction(),

@@ -1,9 +1,12 @@
 /** The Redis adapter: turns each accepted socket into a connection. */
 
 import type { Socket } from 'node:net'
+import { crc32 } from '../../base/checksum.ts'
 import { atMostEvery, backgroundClock, systemClock } from '../../base/clock.ts'
 import { MemoryBudget } from '../../base/memory-budget.ts'
 import { formatHostPort, type HostPort } from '../../config/address.ts'
+import { MEMBERS_MAX } from '../../config/cluster-size.ts'
+import { foundersOf, type NodeConfig } from '../../config/config.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { keepAdvertised, requireAdvertised } from '../shared/advertise.ts'
 import { listClients } from './client-list.ts'
@@ -26,6 +29,14 @@ import { Statistics } from './statistics.ts'
 const LOG_INTERVAL_MS = 1_000
 /** Each node numbers its connections in a range of its own, so that CLIENT LIST shows no id twice. */
 const IDS_PER_NODE = 1e12
+/** With more ranges, the ids would not be exact integers. */
+const ID_RANGES = 9_000
+
+/** The founders take the first ranges. A node that joins knows no other ids at its start, so its own id chooses. */
+function idRangeOf(config: NodeConfig): number {
+  const rank = foundersOf(config).sort().indexOf(config.id)
+  return rank >= 0 ? rank : MEMBERS_MAX + (crc32(Buffer.from(config.id)) % (ID_RANGES - MEMBERS_MAX))
+}
 
 export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler {
   const hasSentinel = host.config.adapters.redisSentinel !== undefined
@@ -52,7 +63,7 @@ export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler 
     ),
   }
   const backlogs = new MemoryBudget(NODE_BACKLOG_BYTES_MAX)
-  let lastId = IDS_PER_NODE * Object.keys(host.config.cluster).filter((id) => id < host.config.id).length
+  let lastId = IDS_PER_NODE * idRangeOf(host.config)
   host.redisClients.serve((user) => listClients(connections, user))
   return {
     start(address: HostPort): void {

@@ -43,7 +43,7 @@ export function addClusterCommands(program: Command): void {
     `
 Examples:
   $ meshmq cluster status
-  $ meshmq cluster add n4 --promote
+  $ meshmq cluster add n4 ws://10.0.0.4:7101 --promote
   $ meshmq cluster remove n2
   $ meshmq cluster status --json | jq .leader`,
   )
@@ -85,6 +85,8 @@ async function printMemory({ seen, members }: ClusterView, options: ClusterComma
 /** To bootstrap, a cluster needs all of its members, with the same member list. After that a majority is enough. */
 function explainNoLeader({ seen, members }: ClusterView): string {
   if (seen.clusterId !== undefined) return 'nothing is confirmed until a majority elects one'
+  // A single node bootstraps at once, unless it joins.
+  if (members.length === 1) return `${seen.node} has not joined a cluster yet: ${seen.alarms.join('; ')}`
   const all = idsOf(members)
   const reasons = [`the cluster is not founded yet: that needs all of ${all}`]
   for (const { id, status } of members) {

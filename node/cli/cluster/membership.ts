@@ -40,10 +40,12 @@ export function addClusterChanges(cluster: Command): void {
     .command('add')
     .description('add a node as a learner, which replicates the log but does not vote')
     .argument('<id>', 'name of the node')
+    .argument('[url]', "where the members reach it (default: as in the leader's --cluster)")
     .option('--promote', 'make it a voter as soon as it has caught up')
-    .addHelpText('after', example('meshmq cluster add n4 --promote --timeout 10m', aboutAdd))
-  addChangeOptions(add).action((id: string, options: ChangeOptions & { readonly promote?: boolean }) =>
-    change('add', { id, promote: options.promote === true }, options),
+    .addHelpText('after', example('meshmq cluster add n4 ws://10.0.0.4:7101 --promote --timeout 10m', aboutAdd))
+  addChangeOptions(add).action(
+    (id: string, url: string | undefined, options: ChangeOptions & { readonly promote?: boolean }) =>
+      change('add', { id, url, promote: options.promote === true }, options),
   )
   const promote = cluster
     .command('promote')
@@ -75,7 +77,7 @@ export function addClusterChanges(cluster: Command): void {
   )
 }
 
-const aboutAdd = `Start the node first, with its own data directory, and add its address to the --cluster of every node.
+const aboutAdd = `Start the node with its own data directory. No other node needs a restart. For a member, a URL changes its address.
 After a timeout a command with --promote may be run again: it continues where it stopped.`
 
 const aboutUpgrade = `The cluster does this automatically an hour after the last node was started with the new release. From then on

@@ -22,6 +22,9 @@ export interface StartCommandOptions {
   readonly id?: string
   readonly listen?: string
   readonly cluster?: Readonly<Record<string, string>>
+  readonly join?: readonly string[]
+  readonly advertise?: string
+  readonly voter?: boolean
   readonly data?: string
   readonly config?: string
   readonly clusterName?: string
@@ -46,13 +49,16 @@ export interface StartCommandOptions {
   readonly [adapter: string]: unknown
 }
 
-const required = { id: '--id', listen: '--listen', dataDir: '--data', cluster: '--cluster' }
+const required = { id: '--id', listen: '--listen', dataDir: '--data' }
 
 export function gatherOptions(options: StartCommandOptions, adapters: AdapterList = builtInAdapters): NodeOptions {
   const given = {
     id: options.id,
     listen: options.listen,
     cluster: options.cluster,
+    join: options.join,
+    advertise: options.advertise,
+    voter: options.voter,
     dataDir: options.data,
     clusterName: options.clusterName,
     secret: options.secret ?? secretFromElsewhere(options.secretFile, process.env.MESHMQ_SECRET),
@@ -102,6 +108,7 @@ function checkNames(merged: Readonly<Record<string, unknown>>, file: string | un
   const unknown = unknownOptions(merged, adapters)
   if (unknown.length > 0) throw new MeshError('Validation', `${file}: ${unknown.join('; ')}`)
   const missing = Object.entries(required).flatMap(([option, flag]) => (Object.hasOwn(merged, option) ? [] : [flag]))
+  if (!Object.hasOwn(merged, 'cluster') && !Object.hasOwn(merged, 'join')) missing.push('--cluster or --join')
   if (missing.length === 0) return
   throw new MeshError('Validation', `start needs ${missing.join(', ')}, or a --config that has them`)
 }

@@ -21,9 +21,16 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
   const command = program
     .command('start')
     .description('run one node of a cluster')
-    .option('--id <id>', 'name of this node, one of --cluster')
+    .option('--id <id>', 'name of this node')
     .option('--listen <host:port>', 'where the node listens, for clients, peers and HTTP')
-    .option('--cluster <members>', 'all members, this node included: n1=ws://host:port,n2=…', collectMembers)
+    .option(
+      '--cluster <members>',
+      'the members of a new cluster, this node included: n1=ws://host:port,n2=…',
+      collectMembers,
+    )
+    .option('--join <url>', 'a member of a running cluster to join; comma-separated or repeated', collectList)
+    .option('--advertise <url>', 'where the other members reach this node (default: as in --cluster, or --listen)')
+    .option('--voter', 'join as a voter, and not only as a learner')
     .option('--data <dir>', 'data directory, not shared with other nodes; created if missing')
     .option('--config <file>', 'JSON file with the options of startNode; flags take precedence')
     .option(
@@ -78,6 +85,7 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
 Examples:
   $ meshmq start --id n1 --listen 127.0.0.1:7101 --data ./data/n1 \\
       --cluster n1=ws://127.0.0.1:7101,n2=ws://127.0.0.1:7102,n3=ws://127.0.0.1:7103
+  $ meshmq start --id n4 --listen 127.0.0.1:7104 --data ./data/n4 --join ws://127.0.0.1:7101 --voter
   $ MESHMQ_SECRET=… meshmq start --config /etc/meshmq/n1.json --json
 
 On a non-loopback address a node needs a secret (or --tls-ca) and tokens. White space around them is ignored.
@@ -103,7 +111,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   try {
     const node = await Node.start<Record<never, never>>(
       { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
-      { adapters },
+      { adapters, outlivesRemoval: true },
     )
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)

@@ -90,7 +90,7 @@ export interface ClusterStatus {
 export interface ClusterMember {
   /** The member's id. */
   readonly id: string
-  /** The member's address. Undefined if it is missing from the node's option `cluster`. */
+  /** The member's address. Undefined if neither the log nor the node's option `cluster` has one. */
   readonly url?: string
   /** True if the answering node has a peer connection to this member, or is this member itself. */
   readonly connected: boolean

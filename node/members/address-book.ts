@@ -1,0 +1,115 @@
+/**
+ * Knows where the other nodes are, and tells the mesh whom to dial. An entry of the option `cluster` comes first, so
+ * that an operator can always correct an address. Next is the newest membership in the log, and then the applied one,
+ * whose members may still be needed to commit their own removal.
+ */
+import { allMembers, type Membership } from '../../raft/index.ts'
+import { featureVersions } from '../../wire/features.ts'
+import { isDialable, isLoopbackUrl } from '../config/address.ts'
+import { dialedUrl, type NodeConfig } from '../config/config.ts'
+import type { PeerIdentity } from '../peers/handshake.ts'
+import type { Mesh } from '../peers/mesh.ts'
+
+export interface AddressBookOptions {
+  readonly config: NodeConfig
+  readonly mesh: Pick<Mesh, 'follow' | 'urlOf'>
+  readonly applied: () => Membership | undefined
+  readonly newest: () => Membership | undefined
+}
+
+/** Whether addresses may be added to this membership. The previous release cannot read them. */
+export function hasAddresses(membership: Pick<Membership, 'machineVersion'> | undefined): boolean {
+  return (membership?.machineVersion ?? 0) >= featureVersions.addresses
+}
+
+export class AddressBook {
+  readonly #options: AddressBookOptions
+  /** The leader that another node has named last. This node's log may not list it. */
+  #hint: { readonly id: string; readonly url: string } | undefined
+
+  constructor(options: AddressBookOptions) {
+    this.#options = options
+  }
+
+  /** Makes the mesh follow the memberships. */
+  update(): void {
+    const { config, mesh } = this.#options
+    const urls = new Map<string, string>()
+    for (const id of new Set([...this.ids(), ...(this.#hint === undefined ? [] : [this.#hint.id])])) {
+      const url = id === config.id ? undefined : this.urlOf(id)
+      if (url !== undefined) urls.set(id, url)
+    }
+    mesh.follow(urls)
+  }
+
+  hint(leader: { readonly id: string; readonly url: string }): void {
+    this.#hint = leader
+    this.update()
+  }
+
+  forgetHint(): void {
+    this.#hint = undefined
+  }
+
+  /** This node, the members, and the nodes of the option `cluster` that are not known to be removed. */
+  ids(): string[] {
+    const { applied, config, newest } = this.#options
+    const members = [...allMembers(applied()), ...allMembers(newest())].map(({ id }) => id)
+    const removed = newest()?.removed?.map(({ id }) => id) ?? []
+    const configured = Object.keys(config.cluster).filter((id) => members.includes(id) || !removed.includes(id))
+    return [...new Set([...configured, ...members, config.id])]
+  }
+
+  urlOf(id: string): string | undefined {
+    const { config, mesh } = this.#options
+    if (id === config.id) return config.advertise ?? this.#configured(id)
+    const url = this.#stored(id) ?? (this.#hint?.id === id ? this.#hint.url : undefined)
+    return this.#configured(id) ?? (url === undefined ? mesh.urlOf(id) : this.toDial(url))
+  }
+
+  /** The address to store for a node, as far as this node knows one that others can dial. */
+  toStore(id: string): string | undefined {
+    const url = this.urlOf(id)
+    return url !== undefined && isDialable(url) ? url : undefined
+  }
+
+  toDial(url: string): string {
+    return dialedUrl(url, this.#options.config.tls)
+  }
+
+  /** The stored address of a member, if the option `cluster` overrides it with another one. */
+  overridden(id: string): string | undefined {
+    const stored = this.#stored(id)
+    return stored === undefined || this.toDial(stored) === this.urlOf(id) ? undefined : stored
+  }
+
+  /**
+   * Whether the handshake alone shows that a node at this address belongs to the cluster's operator. The default secret
+   * is public, and a CA may sign certificates for others than members.
+   */
+  trusts(url: string): boolean {
+    const { hasSecret, loopbackOnly, proxyProtocol } = this.#options.config
+    return hasSecret || (loopbackOnly && proxyProtocol.length === 0 && isLoopbackUrl(url))
+  }
+
+  /**
+   * A node of the cluster may have become a member while this node was away, and may need its vote. The handshake has
+   * refused the nodes of other clusters.
+   */
+  ofGuest({ node, clusterId, url }: PeerIdentity): string | undefined {
+    const isTrusted = clusterId !== undefined && url !== undefined && this.trusts(url)
+    return this.#configured(node) ?? (isTrusted ? this.toDial(url) : undefined)
+  }
+
+  #configured(id: string): string | undefined {
+    const { cluster } = this.#options.config
+    return Object.hasOwn(cluster, id) ? cluster[id] : undefined
+  }
+
+  /** While a new directory replaces a voter, the address is the learner's. */
+  #stored(id: string): string | undefined {
+    const { applied, newest } = this.#options
+    const members = [...allMembers(applied()), ...allMembers(newest())]
+    return members.findLast((member) => member.id === id && member.url !== undefined)?.url
+  }
+}

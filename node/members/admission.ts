@@ -1,0 +1,167 @@
+/**
+ * Answers the nodes that ask to join, to store a new address, or to leave (ADR 81). Only the leader decides. Every other
+ * node names the leader.
+ *
+ * The leader stores an address only after it has reached the same process there. It decides again before each attempt
+ * to change the membership, since another change may have come first. A caller repeats its call, so each answer is also
+ * right for a call that has already taken effect.
+ */
+import { allMembers, isAmong, isSameMember, type Member, type MembershipChange } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { MEMBERS_MAX } from '../config/cluster-size.ts'
+import type { Logger } from '../logging/logger.ts'
+import { isSameProcess } from '../peers/duplicate-id.ts'
+import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
+import type { CallAnswer } from '../peers/member-calls.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import type { Replica } from '../replica/replica.ts'
+import { type AddressBook, hasAddresses } from './address-book.ts'
+import type { JoinedLearners } from './joined-learners.ts'
+import type { MembershipOperations } from './membership-operations.ts'
+import { spareVoters } from './spare-voters.ts'
+
+export interface AdmissionOptions {
+  readonly own: string
+  readonly logger: Logger
+  /** How long a call waits for its change of the membership, milliseconds. */
+  readonly timeoutMs: number
+  readonly replica: Pick<Replica, 'barrier' | 'driver' | 'membership' | 'role'>
+  readonly mesh: Pick<Mesh, 'call' | 'identities'>
+  readonly addresses: AddressBook
+  readonly operations: Pick<MembershipOperations, 'commit' | 'remove' | 'requireRoom'>
+  readonly learners: Pick<JoinedLearners, 'makeRoom'>
+}
+
+export class Admission {
+  readonly #options: AdmissionOptions
+  /** The ids whose calls are being decided. */
+  readonly #busy = new Set<string>()
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options
+  }
+
+  async answer(caller: PeerIdentity, call: MemberCall): Promise<CallAnswer> {
+    if (call === 'identify') return {}
+    const { addresses, replica } = this.#options
+    const { leader: id, established } = replica.role
+    const url = id === undefined ? undefined : addresses.toStore(id)
+    const named = id === undefined || url === undefined ? {} : { leader: { id, url } }
+    if (!established || this.#busy.has(caller.node)) return named
+    this.#busy.add(caller.node)
+    try {
+      // A leader that was deposed without knowing it would judge by an old membership.
+      await replica.barrier().catch(() => Promise.reject(new MeshError('NoQuorum', 'the leader has no majority')))
+      await (call === 'leave' ? this.#leave(caller) : this.#admit(caller, call))
+      return { ...named, isDone: true }
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      return { ...named, refusal: { code: error.code, message: error.message } }
+    } finally {
+      this.#busy.delete(caller.node)
+    }
+  }
+
+  async #admit(caller: PeerIdentity, call: MemberCall): Promise<void> {
+    const { learners, logger, operations, own, replica, timeoutMs } = this.#options
+    const change = this.#changeFor(caller, call)
+    if (change === undefined) return
+    if (caller.node !== own) await this.#reach(caller)
+    const isNew = change.type === 'addLearner'
+    if (isNew && allMembers(replica.membership).length >= MEMBERS_MAX) await learners.makeRoom()
+    await operations.commit(change, timeoutMs, () => {
+      if (this.#changeFor(caller, call)?.type !== change.type)
+        throw new MeshError('Timeout', 'the members have changed')
+      if (isNew) operations.requireRoom(caller.node)
+    })
+    logger.info(isNew ? 'a node has joined as a learner' : "stored a member's address", {
+      peer: caller.node,
+      url: caller.url,
+    })
+  }
+
+  /** Returns undefined if the membership is as the caller wants it. Throws MeshError if the caller is refused. */
+  #changeFor(caller: PeerIdentity, call: MemberCall): MembershipChange | undefined {
+    const { addresses, mesh, own, replica } = this.#options
+    const { membership, role } = replica.driver.status()
+    if (role !== 'leader') throw new MeshError('NoQuorum', 'this node is no longer the leader')
+    const { node: id, incarnation } = caller
+    const url = caller.url!
+    const member = { id, incarnation, url }
+    const add = `'meshmq cluster add ${id} ${url}'`
+    const joinsAs = call === 'voter' || call === 'learner' ? call : undefined
+    const namesakes = allMembers(membership).filter((each) => each.id === id)
+    const listed = namesakes.find((each) => isSameMember(each, member))
+    if (listed === undefined && (caller.joined || isAmong(membership?.removed ?? [], member))) {
+      throw new MeshError(
+        'Forbidden',
+        `the data directory of '${id}' was removed from the cluster: empty it, or run ${add}`,
+      )
+    }
+    if (!hasAddresses(replica.membership)) {
+      throw new MeshError('Precondition', "finalize the upgrade of the cluster first, with 'meshmq cluster upgrade'")
+    }
+    const isAtKnownAddress = namesakes.length > 0 && addresses.toDial(url) === addresses.urlOf(id)
+    if (listed === undefined && namesakes.length > 0) {
+      if (isAtKnownAddress) throw new MeshError('Timeout', `the leader has yet to replace the old directory of '${id}'`)
+      const advice = `give this node another id, or run ${add} if that member is lost`
+      throw new MeshError('Precondition', `'${id}' is a member with another data directory and address: ${advice}`)
+    }
+    // A learner that an operator has added stays the operator's to promote and to remove.
+    const wish = joinsAs !== undefined && (listed === undefined || listed.joinsAs !== undefined) ? { joinsAs } : {}
+    if (listed?.url === url && (wish.joinsAs ?? listed.joinsAs) === listed.joinsAs) return undefined
+    if (!isAtKnownAddress && !addresses.trusts(url)) {
+      throw new MeshError('Precondition', `a cluster without a secret accepts nodes only on loopback: run ${add}`)
+    }
+    if (listed !== undefined) {
+      if (mesh.identities(id).every((running) => isSameProcess(running, caller)))
+        return { type: 'update', members: [{ ...member, ...wish }] }
+      throw new MeshError('Precondition', `another process runs as '${id}'`)
+    }
+    if (joinsAs === undefined) throw new MeshError('NotFound', `'${id}' is not a member: run ${add}`)
+    if (addresses.toStore(own) === undefined) {
+      throw new MeshError(
+        'Precondition',
+        `the leader ${own} has no address that others can dial: set its option advertise`,
+      )
+    }
+    return { type: 'addLearner', member: { ...member, joinsAs } }
+  }
+
+  async #reach(caller: PeerIdentity): Promise<void> {
+    const { addresses, mesh, own } = this.#options
+    const found = await mesh.call(addresses.toDial(caller.url!), 'identify')
+    if (typeof found !== 'string' && isSameProcess(found.peer, caller)) return
+    const why = typeof found === 'string' ? found : `another process answers there, as '${found.peer.node}'`
+    const what = `the leader ${own} cannot reach '${caller.node}' at the address that it advertises, ${caller.url}`
+    throw new MeshError('Connection', `${what}: ${why}`)
+  }
+
+  async #leave({ node: id, incarnation, url }: PeerIdentity): Promise<void> {
+    const { addresses, logger, operations, replica, timeoutMs } = this.#options
+    const member = { id, incarnation }
+    if (!isAmong(allMembers(replica.membership), member)) return
+    if (!addresses.trusts(url!) && addresses.toDial(url!) !== addresses.urlOf(id)) {
+      throw new MeshError('Precondition', `'${id}' does not call from its address: run 'meshmq cluster remove ${id}'`)
+    }
+    await operations.remove(id, timeoutMs, () => this.#requireQuorumWithout(member))
+    logger.info('a member has left', { peer: id })
+  }
+
+  /**
+   * A cluster whose voters all run may shrink. While one of them is missing, a voter may leave only if yet another one
+   * could fail afterwards. Raft itself demands no more than a majority.
+   */
+  #requireQuorumWithout(member: Member): void {
+    const { own, replica } = this.#options
+    const { membership, peers } = replica.driver.status()
+    const voters = membership?.voters ?? []
+    const remaining = voters.filter(({ id }) => id !== member.id)
+    const isUp = (voter: Member) =>
+      voter.id === own || peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating)
+    const missing = remaining.filter((voter) => !isUp(voter)).map(({ id }) => id)
+    if (remaining.length === voters.length || missing.length === 0 || spareVoters(remaining, isUp) > 0) return
+    const advice = `start or remove ${missing.join(', ')} first`
+    throw new MeshError('Precondition', `without '${member.id}' the quorum would be at risk: ${advice}`)
+  }
+}

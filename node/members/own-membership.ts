@@ -1,0 +1,210 @@
+/**
+ * This node's requests about its own membership: it asks the leader to add it, to store its address, or to let it leave
+ * (admission.ts answers). A node that has had no leader for a while asks too. It so learns that it was removed, or where
+ * a leader is that its log does not list.
+ */
+import { allMembers, type Clock, isAmong, isSameMember, type Member } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import type { NodeConfig } from '../config/config.ts'
+import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
+import type { CallAnswer } from '../peers/member-calls.ts'
+import type { Mesh } from '../peers/mesh.ts'
+import type { Replica } from '../replica/replica.ts'
+import { type AddressBook, hasAddresses } from './address-book.ts'
+
+/** How long a node is without a leader before it asks for one, milliseconds. */
+const LEADERLESS_MS = 5_000
+/** The wait after a call that has failed grows by this much each time, up to the limit. Milliseconds. */
+const BACKOFF_MS = 500
+const BACKOFF_MS_MAX = 10_000
+/** A failure that may pass is logged when this many calls in a row have failed, since nodes start one after the other. */
+const LOG_AFTER_FAILURES = 4
+/** How long `leave` looks for a leader that commits the removal, and how often. Milliseconds. */
+const LEAVE_MS = 30_000
+const LEAVE_RETRY_MS = 250
+/** How long `leave` repeats a call that the leader refuses, since a voter may be reconnecting. Milliseconds. */
+const LEAVE_REFUSED_MS = 2_000
+
+export interface OwnMembershipOptions {
+  readonly clock: Clock
+  readonly config: NodeConfig
+  readonly self: () => PeerIdentity
+  readonly replica: Pick<Replica, 'driver' | 'handOver' | 'member' | 'membership' | 'registered' | 'role'>
+  readonly mesh: Pick<Mesh, 'call'>
+  readonly addresses: AddressBook
+  /** Answers a call while this node leads. */
+  readonly answer: (caller: PeerIdentity, call: MemberCall) => Promise<CallAnswer>
+  /** Called, perhaps repeatedly, when the cluster has removed this node, and not through `leave`. */
+  readonly onRemoved: () => void
+  readonly onFatal: (error: unknown) => void
+}
+
+export class OwnMembership {
+  readonly #options: OwnMembershipOptions
+  /** When this node last knew a leader, and when it may ask again. Monotonic milliseconds. */
+  #ledAtMs: number
+  #nextMs = Number.NEGATIVE_INFINITY
+  #failures = 0
+  #refusal: string | undefined
+  #logged: string | undefined
+  #asking: Promise<void> | undefined
+  #leaving: Promise<void> | undefined
+  #isStopped = false
+
+  constructor(options: OwnMembershipOptions) {
+    this.#options = options
+    this.#ledAtMs = options.clock.now()
+  }
+
+  /** Why the cluster has not added this node, or has not stored its address. */
+  get refusal(): string | undefined {
+    return this.#refusal
+  }
+
+  /** Call at the start, and then about once a second. */
+  check(): void {
+    const { addresses, clock, onFatal, onRemoved, replica } = this.#options
+    if (replica.role.leader !== undefined) this.#ledAtMs = clock.now()
+    if (this.#asking !== undefined || this.#leaving !== undefined || this.#isStopped) return
+    if (this.#isRemoved) onRemoved()
+    if (!this.#hasRequest()) {
+      this.#reset()
+      addresses.forgetHint()
+    } else if (clock.now() >= this.#nextMs) {
+      this.#asking = this.#ask()
+        .catch(onFatal)
+        .finally(() => {
+          this.#asking = undefined
+        })
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** Resolves when the cluster has committed the removal of this node. Rejects with MeshError. */
+  leave(): Promise<void> {
+    this.#leaving ??= this.#leave().catch((error: unknown) => {
+      this.#leaving = undefined
+      throw error
+    })
+    return this.#leaving
+  }
+
+  get #member(): Member {
+    const { node: id, incarnation } = this.#options.self()
+    return { id, incarnation }
+  }
+
+  /** Until it has caught up, this node may be replaying a removal that was undone. A removed leader first hands over. */
+  get #isRemoved(): boolean {
+    const { replica, self } = this.#options
+    if (!replica.registered || replica.member !== 'none' || replica.role.role === 'leader') return false
+    return self().joined && !replica.driver.status().isMember
+  }
+
+  get #call(): 'voter' | 'learner' | 'address' {
+    const { join, voter } = this.#options.config
+    return voter ? 'voter' : join.length > 0 ? 'learner' : 'address'
+  }
+
+  #hasRequest(): boolean {
+    const { addresses, clock, config, replica } = this.#options
+    if (config.advertise === undefined) return false
+    const { membership } = replica.driver.status()
+    const [call, member] = [this.#call, this.#member]
+    const isLeaderless = clock.now() - this.#ledAtMs >= LEADERLESS_MS
+    const listed = allMembers(membership).find((each) => isSameMember(each, member))
+    if (listed === undefined && call !== 'address') return true
+    // Where guests are trusted, a leader that this node does not know reaches it anyway.
+    if (membership === undefined) return isLeaderless && !addresses.trusts(config.advertise)
+    if (!hasAddresses(membership)) return false
+    if (listed === undefined || isLeaderless) return isLeaderless
+    const hasOtherWish = call !== 'address' && (listed.joinsAs ?? call) !== call
+    return replica.role.leader !== undefined && (listed.url !== config.advertise || hasOtherWish)
+  }
+
+  #reset(): void {
+    this.#failures = 0
+    this.#nextMs = Number.NEGATIVE_INFINITY
+    this.#refusal = undefined
+    this.#logged = undefined
+  }
+
+  async #ask(): Promise<void> {
+    const { clock, config, onRemoved } = this.#options
+    const { isDone, refusal } = await this.#callLeader(this.#call)
+    if (refusal?.code === 'Forbidden' && this.#leaving === undefined && !this.#isStopped) onRemoved()
+    if (isDone) return this.#reset()
+    this.#nextMs = clock.now() + Math.min(BACKOFF_MS * this.#failures++, BACKOFF_MS_MAX)
+    // A node without a leader logs that by itself, unless it has only `join` to go by.
+    if (refusal === undefined || (refusal.code === 'NoQuorum' && !this.#isOutside)) return
+    this.#refusal = refusal.message
+    const mayPass = refusal.code === 'NoQuorum' || refusal.code === 'Timeout'
+    if (this.#isStopped || this.#logged === refusal.message || (mayPass && this.#failures < LOG_AFTER_FAILURES)) return
+    this.#logged = refusal.message
+    config.logger.warn('the cluster has not accepted this node or its address', { why: refusal.message })
+  }
+
+  get #isOutside(): boolean {
+    return this.#options.config.join.length > 0 && this.#options.replica.driver.status().membership === undefined
+  }
+
+  /** Asks the known nodes one by one, and the leader that one of them names, until the leader has answered. */
+  async #callLeader(call: MemberCall): Promise<CallAnswer> {
+    const { addresses, answer, config, mesh, replica, self } = this.#options
+    const { leader } = replica.role
+    if (leader === config.id) return answer(self(), call)
+    const urlsOf = (ids: readonly string[]) => ids.flatMap((id) => addresses.urlOf(id) ?? [])
+    const urls = [...urlsOf(leader === undefined ? [] : [leader]), ...config.join, ...urlsOf(addresses.ids())]
+    const tried = new Set([config.advertise])
+    const problems: string[] = []
+    for (let url = urls.shift(); url !== undefined && !this.#isStopped; url = urls.shift()) {
+      if (tried.has(url)) continue
+      tried.add(url)
+      const result = await mesh.call(url, call)
+      if (typeof result === 'string') {
+        problems.push(`${url}: ${result}`)
+        continue
+      }
+      const { isDone, leader: named, refusal } = result.answer
+      if (named !== undefined && named.id !== config.id) addresses.hint(named)
+      if (isDone || refusal !== undefined) return result.answer
+      problems.push(`${url}: ${named === undefined ? 'it knows no leader' : `its leader is ${named.id}`}`)
+      if (named !== undefined) urls.unshift(...urlsOf([named.id]), addresses.toDial(named.url))
+    }
+    return { refusal: { code: 'NoQuorum', message: ['no leader has answered', ...problems].join('; ') } }
+  }
+
+  async #leave(): Promise<void> {
+    const { clock, config, replica, self } = this.#options
+    const isListed = () => isAmong(allMembers(replica.membership), this.#member)
+    if (isListed() && !hasAddresses(replica.membership)) {
+      const advice = `finalize the upgrade with 'meshmq cluster upgrade', or run 'meshmq cluster remove ${config.id}'`
+      throw new MeshError('Precondition', `a node cannot leave by itself yet: ${advice}`)
+    }
+    if (self().url === undefined) {
+      throw new MeshError('Precondition', 'a node without an address that others can dial cannot leave by itself')
+    }
+    // A request to join must not take effect after the removal.
+    await this.#asking
+    await replica.handOver()
+    const deadlineMs = clock.now() + LEAVE_MS
+    let refusedAtMs: number | undefined
+    for (;;) {
+      if (this.#isStopped) throw new MeshError('Closed', 'the node is stopped', { outcome: 'unknown' })
+      const { isDone, refusal } = await this.#callLeader('leave')
+      if (isDone) return
+      refusedAtMs = refusal?.code === 'Precondition' ? (refusedAtMs ?? clock.now()) : undefined
+      if (refusedAtMs !== undefined && clock.now() - refusedAtMs >= LEAVE_REFUSED_MS) {
+        throw new MeshError('Precondition', refusal!.message)
+      }
+      if (clock.now() >= deadlineMs) {
+        const what = 'no leader has confirmed that this node has left, but it may still happen'
+        throw new MeshError('NoQuorum', `${what}: ${refusal?.message ?? 'no answer'}`, { outcome: 'unknown' })
+      }
+      await new Promise<void>((resolve) => void clock.setTimer(LEAVE_RETRY_MS, resolve))
+    }
+  }
+}

@@ -1,0 +1,285 @@
+/** Members that join, move and leave by themselves: whole nodes on a simulated clock. */
+import { describe, expect, it } from 'vitest'
+import { PROMOTE_AFTER_MS, VANISHED_AFTER_MS } from '../../node/members/joined-learners.ts'
+import { allMembers } from '../../raft/index.ts'
+import { Cluster, type ClusterSetup } from '../streams/support/cluster.ts'
+import type { SimulatedNode } from '../system/node.ts'
+
+class Scene {
+  readonly cluster: Cluster
+
+  constructor(cluster: Cluster) {
+    this.cluster = cluster
+  }
+
+  static async start(setup: ClusterSetup = {}): Promise<Scene> {
+    return new Scene(await Cluster.start(setup))
+  }
+
+  get membership() {
+    return this.cluster.leader?.core?.replica.membership
+  }
+
+  /** The roles in the leader's applied membership, by id. */
+  get roles(): Record<string, string> {
+    const { voters = [], learners = [] } = this.membership ?? {}
+    return Object.fromEntries([...voters.map(({ id }) => [id, 'voter']), ...learners.map(({ id }) => [id, 'learner'])])
+  }
+
+  urlOf({ id }: SimulatedNode): string | undefined {
+    return allMembers(this.membership).find((member) => member.id === id)?.url
+  }
+
+  startJoiner(voter = false, through = this.cluster.followers[0] ?? this.cluster.leader): SimulatedNode {
+    const node = this.cluster.addNode()
+    node.membership = { join: [through.url], voter }
+    node.start()
+    return node
+  }
+
+  async join(role: 'voter' | 'learner'): Promise<SimulatedNode> {
+    const node = this.startJoiner(role === 'voter', this.cluster.leader)
+    await this.cluster.until(() => node.core?.replica.ready === true && node.core.replica.member === role)
+    await this.cluster.until(() => this.membership?.votersOutgoing.length === 0)
+    return node
+  }
+
+  async stop(node: SimulatedNode): Promise<void> {
+    await this.cluster.run(node.stop())
+  }
+
+  leave(node: SimulatedNode): Promise<void> {
+    return this.cluster.run(node.core!.roster.own.leave())
+  }
+
+  /** Restarts the founders without their option `cluster`, so that only the log has the addresses. */
+  async forgetFounders(): Promise<void> {
+    const { nodes } = this.cluster
+    for (const node of nodes) {
+      await this.stop(node)
+      node.membership = { join: [nodes[0]!.url] }
+      await this.cluster.restart()
+    }
+  }
+
+  refused(node: SimulatedNode, why: RegExp): Promise<void> {
+    return this.cluster.until(() => why.test(node.core?.report.ready().reason ?? ''))
+  }
+}
+
+const founders = { n1: 'voter', n2: 'voter', n3: 'voter' }
+
+describe('a node with join', () => {
+  it('becomes a learner through a follower, gets the data, and is known to all without a restart', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    await cluster.append(20)
+    await cluster.checkpoint()
+    const node = scene.startJoiner()
+    await cluster.until(() => node.core?.replica.ready === true)
+    expect(await cluster.gapsAt(node)).toEqual([])
+    await cluster.pass(2 * PROMOTE_AFTER_MS)
+    expect(scene.roles).toEqual({ ...founders, n4: 'learner' })
+    for (const { core } of cluster.nodes) {
+      const members = core!.report.status().members.map(({ id, url, connected }) => [id, url, connected])
+      expect(members).toEqual(cluster.nodes.map(({ id, url }) => [id, url, true]))
+      expect(core!.report.ready()).toEqual({ ok: true })
+    }
+  })
+
+  it('never bootstraps a cluster, even if its option cluster names only itself', async () => {
+    const cluster = new Cluster({ nodes: 2 })
+    const [absent, node] = cluster.nodes as [SimulatedNode, SimulatedNode]
+    node.membership = { join: [absent.url], cluster: { n2: node.url } }
+    node.start()
+    await cluster.pass(30_000)
+    expect(node.core!.report.status()).toMatchObject({ term: 0, lastIndex: 0 })
+    expect(node.core!.report.ready().reason).toContain(`no leader has answered; ${absent.url}`)
+  })
+
+  it('is promoted only when it has kept up for ten seconds without a restart', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    const node = scene.startJoiner(true)
+    for (let i = 0; i < 3; i++) {
+      await cluster.pass(PROMOTE_AFTER_MS - 1_000)
+      expect(scene.roles.n4).toBe('learner')
+      await scene.stop(node)
+      node.start()
+    }
+    await cluster.until(() => scene.roles.n4 === 'voter')
+  })
+
+  it('is not added if the leader cannot reach it at the address that it advertises', async () => {
+    const scene = await Scene.start()
+    const node = scene.cluster.addNode()
+    const [first, second] = scene.cluster.nodes
+    node.membership = { join: [first!.url], advertise: second!.url }
+    node.start()
+    await scene.refused(node, /another process answers there, as 'n2'/)
+    expect(scene.roles).toEqual(founders)
+  })
+
+  it('takes the place of a vanished learner in a full cluster, and of no other member', async () => {
+    const scene = await Scene.start({ nodes: 1 })
+    const learners = Array.from({ length: 8 }, () => scene.startJoiner(false, scene.cluster.leader))
+    await scene.cluster.until(() => learners.every(({ core }) => core?.replica.ready))
+    const tenth = scene.startJoiner()
+    await scene.refused(tenth, /has 9 members/)
+    learners[3]!.crash(true)
+    await scene.cluster.until(() => tenth.core!.replica.ready)
+    expect(Object.keys(scene.roles)).toHaveLength(9)
+    expect(scene.roles).not.toHaveProperty(learners[3]!.id)
+  })
+
+  it('replaces its lost directory at the same address, but at another one only through an operator', async () => {
+    const scene = await Scene.start()
+    const node = await scene.join('voter')
+    node.crash()
+    node.wipe()
+    await scene.cluster.restart()
+    node.crash()
+    node.wipe()
+    node.address = '127.0.0.2'
+    node.start()
+    await scene.refused(node, /another data directory and address/)
+    await scene.cluster.operate({ what: 'add', id: 'n4', url: node.url, promote: true, timeoutMs: 10_000 })
+    await scene.cluster.restart()
+    expect(scene.urlOf(node)).toBe(node.url)
+  })
+})
+
+it('A node with voter joins through its option cluster, which lists more nodes than the others know', async () => {
+  const scene = await Scene.start({ nodes: 1 })
+  const added = [scene.cluster.addNode(), scene.cluster.addNode()]
+  const cluster = Object.fromEntries(scene.cluster.nodes.map(({ id, url }) => [id, url]))
+  for (const node of added) node.membership = { cluster, voter: true }
+  await scene.cluster.restart()
+  expect(scene.roles).toEqual(founders)
+})
+
+it('A member that was away votes for a member that its log does not list', async () => {
+  const scene = await Scene.start()
+  const { cluster } = scene
+  const [away, other] = cluster.followers as [SimulatedNode, SimulatedNode]
+  const { leader } = cluster
+  await scene.stop(away)
+  const node = await scene.join('voter')
+  await cluster.operate({ what: 'remove', id: other.id, timeoutMs: 10_000 })
+  await cluster.pass(1_000)
+  await scene.stop(other)
+  leader.crash()
+  await cluster.restart([away, node])
+})
+
+describe('an address', () => {
+  it('changes when a member restarts elsewhere, and is used after a restart of all', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    await scene.forgetFounders()
+    for (const node of cluster.nodes) {
+      await scene.stop(node)
+      node.address = '127.0.0.2'
+      node.start()
+      await cluster.until(() => scene.urlOf(node) === node.url && cluster.areCaughtUp())
+    }
+    for (const node of cluster.nodes) await scene.stop(node)
+    await cluster.restart()
+  })
+
+  it('in the option cluster overrides the stored one, so that all members can move at once', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    for (const node of cluster.nodes) await scene.stop(node)
+    for (const node of cluster.nodes) node.address = '127.0.0.2'
+    const urls = Object.fromEntries(cluster.nodes.map(({ id, url }) => [id, url]))
+    for (const node of cluster.nodes) node.membership = { cluster: urls }
+    await cluster.restart()
+    await cluster.until(() => cluster.nodes.every((node) => scene.urlOf(node) === node.url))
+  })
+
+  it('is stored when the upgrade is finalized, and until then no node joins or leaves by itself', async () => {
+    const scene = await Scene.start({ isHeldBack: true })
+    const { cluster } = scene
+    const old = [...cluster.nodes]
+    const node = scene.startJoiner()
+    await scene.refused(node, /finalize the upgrade/)
+    await expect(scene.leave(old[0]!)).rejects.toThrow('finalize the upgrade')
+    const add = { what: 'add', id: 'n4', url: node.url, promote: false, timeoutMs: 5_000 } as const
+    await expect(cluster.operate(add)).rejects.toThrow('finalize the upgrade')
+    expect(old.map((each) => scene.urlOf(each))).toEqual([undefined, undefined, undefined])
+    for (const each of old) {
+      await scene.stop(each)
+      each.release = 'present'
+      await cluster.restart(old)
+    }
+    await cluster.pass(1_000)
+    await cluster.operate({ what: 'upgrade', timeoutMs: 5_000 })
+    await cluster.until(() => cluster.nodes.every((each) => scene.urlOf(each) === each.url))
+  })
+})
+
+describe('leave', () => {
+  it('removes the leader, whose boot is lost at once, and whose directory only an operator brings back', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    const { leader: node, followers } = cluster
+    await scene.leave(node)
+    await cluster.pass(2_000)
+    expect(Object.keys(scene.roles).sort()).toEqual(followers.map(({ id }) => id))
+    const { replica, report } = cluster.leader.core!
+    expect([...replica.machine.sessions.boots()].filter(({ lost }) => lost)).toMatchObject([{ node: node.id }])
+    expect(report.status().members.map(({ id }) => id)).toEqual(followers.map(({ id }) => id))
+    await scene.stop(node)
+    node.membership = { join: [cluster.leader.url], voter: true }
+    node.start()
+    await scene.refused(node, /was removed from the cluster/)
+    await cluster.operate({ what: 'add', id: node.id, url: node.url, promote: true, timeoutMs: 10_000 })
+    await cluster.restart()
+  })
+
+  it('is refused while the quorum would be at risk, and for the last voter', async () => {
+    const scene = await Scene.start({ nodes: 5 })
+    const { cluster } = scene
+    const [down, ...others] = cluster.followers
+    await scene.stop(down!)
+    await cluster.pass(1_000)
+    await expect(scene.leave(others[0]!)).rejects.toMatchObject({
+      code: 'Precondition',
+      message: expect.stringContaining(`start or remove ${down!.id} first`),
+    })
+    await cluster.restart()
+    for (const node of [down!, ...others]) await scene.leave(node)
+    await expect(scene.leave(cluster.leader)).rejects.toThrow('the only voter')
+  })
+})
+
+it('A learner that was removed before it applied anything does not join again', async () => {
+  const scene = await Scene.start()
+  const { cluster } = scene
+  const node = scene.startJoiner()
+  await cluster.until(() => cluster.leader.core!.replica.driver.status().membership!.learners.length > 0)
+  node.crash()
+  await cluster.operate({ what: 'remove', id: 'n4', timeoutMs: 10_000 })
+  node.start()
+  await scene.refused(node, /was removed from the cluster/)
+  expect(node.core!.mesh.self.joined).toBe(false)
+})
+
+it('Of the members that vanish, only a learner that has joined by itself is removed, after ten minutes', async () => {
+  const scene = await Scene.start({ nodes: 2, electionTimeoutMs: 3_000 })
+  const { cluster } = scene
+  const [voter, learner, added] = [await scene.join('voter'), await scene.join('learner'), cluster.addNode()]
+  added.start()
+  await cluster.operate({ what: 'add', id: added.id, url: added.url, promote: false, timeoutMs: 10_000 })
+  await cluster.pass(1_000)
+  const { report } = cluster.leader.core!
+  const spare = () => [report.metrics().raft[0]!.spareVoters, report.ready().warnings]
+  expect(spare()).toEqual([1, undefined])
+  for (const node of [voter, learner, added]) node.crash()
+  for (let ms = 10_000; ms < VANISHED_AFTER_MS; ms += 10_000) await cluster.pass(10_000)
+  expect(scene.roles).toEqual({ ...founders, n4: 'learner', n5: 'learner' })
+  await cluster.pass(30_000)
+  expect(scene.roles).toEqual({ ...founders, n5: 'learner' })
+  expect(spare()).toEqual([0, ['no further voter may fail: the cluster needs 2 of its 3 voters']])
+})
