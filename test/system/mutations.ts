@@ -174,6 +174,50 @@ const members: readonly Mutation[] = [
   ]),
 ]
 
+/** Members join and leave by themselves only in runs without an upgrade. */
+const withoutUpgrades: Patch = ['test/system/swarm.ts', 'const upgradeChance = 0.4', 'const upgradeChance = 0']
+
+const joins: readonly Mutation[] = [
+  mutate(
+    'let a node with join bootstrap a cluster',
+    'a node with join never founds a cluster',
+    [
+      'node/replica/replica.ts',
+      'memberIds = foundersOf(config)',
+      'memberIds = config.join.length > 0 ? [boot.node] : foundersOf(config)',
+    ],
+    under({ leaveOne: [800, 0] }),
+    withoutUpgrades,
+  ),
+  mutate(
+    'promote a node that joins as soon as it has caught up',
+    'a learner keeps up for ten seconds before it votes',
+    ['node/members/joined-learners.ts', 'export const PROMOTE_AFTER_MS = 10_000', 'export const PROMOTE_AFTER_MS = 1'],
+    under({ leaveOne: [800, 0] }),
+    withoutUpgrades,
+  ),
+  mutate(
+    'let a removed directory join by itself',
+    'a supervisor does not bring a removed node back',
+    ['node/members/admission.ts', '(caller.joined || isAmong(membership?.removed ?? [], member))', 'false'],
+    under({ leaveOne: [800, 0] }),
+    withoutUpgrades,
+  ),
+  mutate(
+    'let a voter leave while another one is down',
+    'a node that leaves puts no quorum at risk',
+    ['node/members/admission.ts', '() => this.#requireQuorumWithout(member)', '() => {}'],
+    under({ leaveOne: [1_500, 0], stopOne: [1_500, 0] }),
+    ['test/system/swarm.ts', 'random.pick([3, 3, 3, 5])', '5'],
+    [
+      'test/system/swarm.ts',
+      'random.pick([[5, 50] as const, [50, 600] as const, [500, 4000] as const])',
+      '[2_000, 4_000]',
+    ],
+    withoutUpgrades,
+  ),
+]
+
 const versions: readonly Mutation[] = [
   mutate('change a rule of the previous machine version', 'old and new programs apply an entry alike until the raise', [
     'node/machine/base/rules.ts',
@@ -221,5 +265,6 @@ export const mutations: readonly Mutation[] = [
   ...machine,
   ...storage,
   ...members,
+  ...joins,
   ...versions,
 ]

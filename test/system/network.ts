@@ -45,6 +45,8 @@ interface Listening {
 
 /** A leader decides on a membership shortly before it writes it to the log. A link that closed this recently counts. */
 const ENDED_MS = 50
+/** A leader counts on a silent peer for an election timeout, and for less than this. */
+const SILENT_MS = 800
 
 /** A dial without a response is retried after this time (TCP's first retransmission comes after a second). */
 const SYN_MS = [200, 1000] as const
@@ -64,6 +66,8 @@ export class Network implements Wires {
   readonly #sockets = new Set<SimulatedSocket>()
   /** The sockets that ended last, with the time. */
   readonly #ended: { readonly socket: SimulatedSocket; readonly atMs: number }[] = []
+  /** When the last socket between two machines ended. */
+  readonly #endedAtMs = new Map<string, number>()
 
   constructor(scheduler: Scheduler, random: Random, trace: Trace) {
     this.scheduler = scheduler
@@ -172,11 +176,18 @@ export class Network implements Wires {
     return sockets.filter(({ host, peer }) => host === from && peer.host.name === to).map(({ peer }) => peer.host)
   }
 
+  /** Whether `from` has had a socket to this machine within about an election timeout. */
+  wasLinked(from: Host, to: string): boolean {
+    const endedAtMs = this.#endedAtMs.get(`${from.name}>${to}`) ?? Number.NEGATIVE_INFINITY
+    return this.linked(from, to).length > 0 || this.scheduler.now() - endedAtMs < SILENT_MS
+  }
+
   forget(socket: SimulatedSocket): void {
     if (!this.#sockets.delete(socket)) return
     const nowMs = this.scheduler.now()
     while (this.#ended.length > 0 && this.#ended[0]!.atMs < nowMs - ENDED_MS) this.#ended.shift()
     this.#ended.push({ socket, atMs: nowMs })
+    this.#endedAtMs.set(`${socket.host.name}>${socket.peer.host.name}`, nowMs)
   }
 
   #open(from: Host, { host, accept }: Listening, handlers: DialHandlers): void {

@@ -45,6 +45,7 @@ export class NodeGroup {
         ...sizes,
         electionTimeoutMs,
         clockSkew: 0,
+        vanishedAfterMs: undefined,
         upgrade: undefined,
       },
       scheduler,

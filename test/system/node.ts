@@ -101,6 +101,8 @@ export class SimulatedNode {
   address = FIRST_ADDRESS
   /** How the next process finds the members. Default: its option `cluster` lists all nodes at their first addresses. */
   membership: Pick<BaseNodeOptions, 'cluster' | 'join' | 'advertise' | 'voter'> | undefined
+  /** While this is true, the machine is gone, and nothing starts the process. */
+  isGone = false
   /** The heap that the next process measures. Default: it measures none. */
   heap: Heap | undefined
   /** Draws the time for which a long attempt of a Redis script blocks this node. Default: it takes no time. */
@@ -110,6 +112,8 @@ export class SimulatedNode {
   #wallOffsetMsMax = 0
   #isClockToBeSet = false
   #wipes = 0
+  /** The incarnation that the last process had, until its directory is wiped. */
+  #incarnation: string | undefined
   #starts = 0
   #work: StorageWork = { checkpoints: 0, installs: 0, repairs: 0 }
   #current: ProcessState | undefined
@@ -129,6 +133,11 @@ export class SimulatedNode {
 
   get isUp(): boolean {
     return this.#current !== undefined
+  }
+
+  /** Whether the process was started with the option `cluster`. */
+  get hasOptionCluster(): boolean {
+    return Object.keys(this.#current?.config.cluster ?? {}).length > 0
   }
 
   get isPaused(): boolean {
@@ -169,7 +178,7 @@ export class SimulatedNode {
 
   /** Starts the process. It listens once its storage is open. */
   start(): void {
-    if (this.#current !== undefined) return
+    if (this.#current !== undefined || this.isGone) return
     const { scheduler, swarm, trace } = this.#world
     const speed = 1 + this.#random.between(-swarm.clockSkew, swarm.clockSkew)
     const clock = new NodeClock(scheduler, this.#random.below(1e6), speed)
@@ -241,6 +250,7 @@ export class SimulatedNode {
   /** Empties the data directory of a dead node. */
   wipe(): void {
     this.#wipes++
+    this.#incarnation = undefined
     this.disk.wipe()
     this.setClock()
     this.#world.oracle.record(this.id).reset(0)
@@ -256,6 +266,16 @@ export class SimulatedNode {
   /** Whether the directory was wiped, and the new incarnation is not a voter yet. */
   isReplaced(voters: readonly Member[]): boolean {
     return this.#wipes > 0 && !this.isAmong(voters)
+  }
+
+  /** Whether the directory of a node, up or down, is still the one that these voters list. */
+  isIntact(voters: readonly Member[]): boolean {
+    return voters.some(({ id, incarnation }) => id === this.id && incarnation === this.#incarnation)
+  }
+
+  /** Runs the callback as an event of the process. */
+  run(callback: () => void): void {
+    this.#current?.host.clock.run(callback)
   }
 
   pause(): void {
@@ -294,7 +314,7 @@ export class SimulatedNode {
     members.holds(membership)
     // A node that led at the last step and still leads, or that bootstraps the cluster, wrote this membership itself.
     const isOwn = before === undefined || (seen.role === 'leader' && seen.term === leadsInTerm)
-    if (leadsInTerm !== undefined && isOwn) members.writes(state.host, before, membership)
+    if (leadsInTerm !== undefined && isOwn) members.writes(state.host, before, membership, state.config)
   }
 
   /** The storage operations of all processes of this node. */
@@ -402,6 +422,7 @@ export class SimulatedNode {
       },
     })
     state.core = core
+    this.#incarnation = storage.identity.incarnation
     this.#blockInLongScripts(core, clock)
     network.listen(state.host, 'client', takeClient)
     network.listen(state.host, peerListener(state.config.listen.host), takePeer)

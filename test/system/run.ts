@@ -204,7 +204,7 @@ class Run {
       guest,
     })
     const target = { swarm, scheduler, network, trace, random: nemesisRandom, nodes: this.#nodes }
-    this.#nemesis = new Nemesis({ ...target, workload: this.#workload, addNode, onFailure: this.#fail })
+    this.#nemesis = new Nemesis({ ...target, workload: this.#workload, members, addNode, onFailure: this.#fail })
   }
 
   readonly #fail = (error: unknown): void => {
@@ -297,6 +297,8 @@ class Run {
     }
     const began = this.#scheduler.now()
     await this.#advance(healedWithinMs, () => this.#workload.isBootstrapped)
+    // A member that leaves and joins again waits ten seconds for its promotion alone.
+    await this.#advance(2 * healedWithinMs, () => !this.#nemesis.isChangingMembers)
     await this.#advance(healedWithinMs, () => this.#isHealthy())
     await this.#advance(healedWithinMs, () => this.#isHealthy() && this.#isDone())
     this.#healedMs = this.#scheduler.now() - began

@@ -39,7 +39,9 @@ export const faultKinds = [
   'crashClient',
   'pauseClient',
 ] as const
-export type FaultKind = (typeof faultKinds)[number]
+/** Members change by themselves only in a cluster that stores addresses, so these are drawn only without an upgrade. */
+const memberFaultKinds = ['leaveOne', 'moveOne'] as const
+export type FaultKind = (typeof faultKinds | typeof memberFaultKinds)[number]
 
 /** Chances that a node is crashed or isolated at each critical moment. */
 export interface CriticalFaults {
@@ -150,6 +152,8 @@ export const topics = ['a.x', 'a.y', 'b.x', 'c'] as const
 
 /** The fraction of runs in which the cluster is upgraded. */
 const upgradeChance = 0.4
+/** The fraction of the other runs that has each kind of member fault. */
+const memberFaultChance = 0.25
 
 /** The parameters that each final check needs. Without them it would take long, or prove nothing. */
 const finalCheckSettings: Readonly<
@@ -179,7 +183,17 @@ export function drawSwarm(random: Random): Swarm {
   const hasTuner = random.chance(upgrade === undefined ? 0.1 : 0.7)
   const work = { ...swarm.work, hasTuner }
   const criticalFaults = { ...swarm.criticalFaults, raised: upgrade === undefined ? 0 : random.pick([0, 0.5, 1]) }
-  return { ...swarm, ...finalCheckSettings[swarm.finalCheck]({ ...swarm, work }), upgrade, criticalFaults }
+  const members = upgrade === undefined && swarm.faults.length > 0 && drawMemberFaults(random, swarm)
+  return { ...swarm, ...finalCheckSettings[swarm.finalCheck]({ ...swarm, work }), upgrade, criticalFaults, ...members }
+}
+
+function drawMemberFaults(
+  random: Random,
+  { faults }: Pick<Swarm, 'faults'>,
+): Pick<Swarm, 'faults' | 'vanishedAfterMs'> {
+  const kinds = memberFaultKinds.filter(() => random.chance(memberFaultChance))
+  const drawn = kinds.map((kind) => ({ kind, everyMs: random.pick([1_500, 4_000]), lastsMs: 0 }))
+  return { faults: [...faults, ...drawn], vanishedAfterMs: 3_000 }
 }
 
 function drawUpgrade(random: Random, { nodes, faultMs }: Pick<Swarm, 'nodes' | 'faultMs'>): Upgrade {

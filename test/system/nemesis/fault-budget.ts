@@ -19,10 +19,18 @@ export class FaultBudget {
     return this.#target.nodes.some(({ core }) => core?.replica.driver.status().membership !== undefined)
   }
 
-  /** Whether this node may lose synced data. Only a minority may, including down nodes, whose logs may be torn. */
+  /**
+   * Whether this node may lose synced data. Only a minority may, including down nodes, whose logs may be torn.
+   * None may while a member leaves, joins or moves.
+   */
   mayLose(node: SimulatedNode): boolean {
     const others = this.#target.nodes.filter((other) => other !== node && !this.isHealthy(other))
-    return this.#isBootstrapped && this.isHealthy(node) && others.length < this.#missingMax
+    return (
+      this.#target.changing.size === 0 &&
+      this.#isBootstrapped &&
+      this.isHealthy(node) &&
+      others.length < this.#missingMax
+    )
   }
 
   /**

@@ -1,6 +1,7 @@
 /** The fault target of the whole-system simulator, and the counts of the faults injected so far. */
 import type { NodeCore } from '../../../node/core/core.ts'
 import { FaultTarget as CommonFaultTarget, type FaultTargetParts } from '../../simulation/fault-target.ts'
+import type { MembershipWatch } from '../membership-watch.ts'
 import type { Conditions, Network } from '../network.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { FaultKind, Swarm } from '../swarm.ts'
@@ -18,7 +19,15 @@ export interface NemesisCounts {
   damages: number
   fullDisks: number
   removals: number
+  /** Nodes that an operator has added. */
   joins: number
+  /** Starts of an empty node that joins by itself. */
+  ownJoins: number
+  leaves: number
+  refusedLeaves: number
+  /** Changes of a member's address. */
+  moves: number
+  vanishedMembers: number
   /** Installations of another release, or of another `machineVersionMax`, on a node. */
   installations: number
   /** Runs in which nodes of two releases formed a cluster. */
@@ -36,6 +45,7 @@ export interface NemesisCounts {
 
 export interface Parts extends FaultTargetParts<SimulatedNode, Conditions, Network, Swarm> {
   readonly workload: Workload
+  readonly members: MembershipWatch
   /** Creates one more node, which has an address and no data. */
   readonly addNode: () => SimulatedNode
 }
@@ -43,6 +53,9 @@ export interface Parts extends FaultTargetParts<SimulatedNode, Conditions, Netwo
 export class FaultTarget extends CommonFaultTarget<FaultKind, SimulatedNode, Conditions, Network, Swarm> {
   readonly workload: Workload
   readonly addNode: () => SimulatedNode
+  readonly members: MembershipWatch
+  /** The node that is leaving, joining or moving by itself, if any. */
+  readonly changing = new Set<SimulatedNode>()
   readonly counts: NemesisCounts = {
     crashes: 0,
     stops: 0,
@@ -56,6 +69,11 @@ export class FaultTarget extends CommonFaultTarget<FaultKind, SimulatedNode, Con
     fullDisks: 0,
     removals: 0,
     joins: 0,
+    ownJoins: 0,
+    leaves: 0,
+    refusedLeaves: 0,
+    moves: 0,
+    vanishedMembers: 0,
     installations: 0,
     mixedRuns: 0,
     heldRuns: 0,
@@ -70,6 +88,12 @@ export class FaultTarget extends CommonFaultTarget<FaultKind, SimulatedNode, Con
     super(parts)
     this.workload = parts.workload
     this.addNode = parts.addNode
+    this.members = parts.members
+  }
+
+  /** The ids that an operator is removing or adding. */
+  get operated(): string[] {
+    return this.members.operated
   }
 
   /** The leader that would serve an operator's request. */

@@ -13,6 +13,7 @@ import { Disks } from './disks.ts'
 import { FaultBudget } from './fault-budget.ts'
 import { FaultTarget, type NemesisCounts, type Parts } from './fault-target.ts'
 import { Links } from './links.ts'
+import { Members } from './members.ts'
 import { Operators } from './operators.ts'
 import { Processes } from './processes.ts'
 import { Rollout } from './rollout.ts'
@@ -24,6 +25,7 @@ export class Nemesis {
   readonly #links: Links
   readonly #processes: Processes
   readonly #rollout: Rollout
+  readonly #members: Members
   readonly #begin: Readonly<Record<FaultKind, Begin>>
 
   constructor(parts: Parts) {
@@ -35,7 +37,10 @@ export class Nemesis {
     this.#processes = new Processes(target, budget)
     const operators = new Operators(target, budget)
     this.#rollout = new Rollout(target, this.#processes, operators)
+    this.#members = new Members(target, budget, this.#processes)
     this.#begin = {
+      leaveOne: () => this.#members.leave(target.anyNode()),
+      moveOne: () => this.#members.move(target.anyNode()),
       ...linkFaults(target, this.#links, common),
       ...processFaults(target, this.#processes, common),
       ...diskFaults(target, new Disks(target, budget, this.#processes), common),
@@ -50,7 +55,11 @@ export class Nemesis {
 
   /** True if the operators have nothing left to do. */
   get isDone(): boolean {
-    return this.#rollout.isDone
+    return this.#rollout.isDone && this.#members.isDone
+  }
+
+  get isChangingMembers(): boolean {
+    return this.#target.changing.size > 0
   }
 
   start(): void {

@@ -25,7 +25,10 @@ export class Operators {
     const leader = this.#target.leader()
     if (nodes.length < 3 || leader === undefined || !nodes.every((each) => this.#budget.isHealthy(each)))
       return undefined
+    if (this.#target.changing.size > 0) return undefined
     this.#target.counts.removals++
+    this.#target.operated.push(node.id)
+    this.#target.members.removedByOperator.add(node.id)
     trace.note('remove', node.id)
     let isTried = false
     let isWanted = false
@@ -54,7 +57,11 @@ export class Operators {
       status?.commitIndex === status?.lastIndex &&
       votersOutgoing.length === 0 &&
       nodes.every(({ core }) => core?.replica.driver.status().term === status?.term)
-    if (isCertain && node.isAmong(voters)) return
+    if (isCertain && node.isAmong(voters)) {
+      const { operated } = this.#target
+      if (operated.includes(node.id)) operated.splice(operated.indexOf(node.id), 1)
+      return
+    }
     const again = () => void scheduler.after(operatorPauseMs, () => this.add(node))
     if (leader === undefined) again()
     else this.operate(leader, { what: 'add', id: node.id, promote: true, timeoutMs: 2_000 }, again)
