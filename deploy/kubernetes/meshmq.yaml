@@ -14,6 +14,15 @@ spec:
   selector:
     matchLabels: { app: meshmq }
 ---
+# A pod reads this list when it starts. It is not in the pods' template, so that a change of `replicas` restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: meshmq-members
+  labels: {"app":"meshmq"}
+data:
+  cluster: meshmq-0=ws://meshmq-0.meshmq-members:7101,meshmq-1=ws://meshmq-1.meshmq-members:7101,meshmq-2=ws://meshmq-2.meshmq-members:7101
+---
 # Names for the members: meshmq-0.meshmq-members and so on.
 apiVersion: v1
 kind: Service
@@ -110,7 +119,9 @@ spec:
             - --id=$(POD_NAME)
             - --listen=0.0.0.0:7101
             - --data=/data
-            - --cluster=meshmq-0=ws://meshmq-0.meshmq-members:7101,meshmq-1=ws://meshmq-1.meshmq-members:7101,meshmq-2=ws://meshmq-2.meshmq-members:7101
+            - --cluster=$(MEMBERS)
+            # A new pod joins by itself if the others have a cluster already.
+            - --voter
             - --amqp=0.0.0.0:5672
             - --kafka=0.0.0.0:9092
             - --redis=0.0.0.0:6379
@@ -125,6 +136,9 @@ spec:
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
+            - name: MEMBERS
+              valueFrom:
+                configMapKeyRef: { name: meshmq-members, key: cluster }
             # The heap follows from the memory limit below, less the room for buffers and Lua. Change both together.
             - name: NODE_OPTIONS
               value: --max-old-space-size=1088

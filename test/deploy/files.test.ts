@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
-import type { Pod, Secret, Service } from 'kubernetes-types/core/v1.js'
+import type { ConfigMap, Pod, Secret, Service } from 'kubernetes-types/core/v1.js'
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
@@ -126,9 +126,10 @@ describe('the Kubernetes manifests', () => {
   const documents = ['kubernetes/secret.yaml', 'kubernetes/meshmq.yaml'].flatMap((file) =>
     parseAllDocuments(read(file)).map((document) => document.toJS() as { kind: string }),
   )
-  const [secret, budget, members, clients, set] = documents as [
+  const [secret, budget, list, members, clients, set] = documents as [
     Secret,
     PodDisruptionBudget,
+    ConfigMap,
     Service,
     Service,
     StatefulSet,
@@ -140,8 +141,10 @@ describe('the Kubernetes manifests', () => {
   function argsOf(pod: string): string[] {
     const fields: Record<string, string> = { 'metadata.name': pod, 'metadata.namespace': 'shop' }
     const expand = (reference: string, name: string) => {
-      const field = container.env!.find((variable) => variable.name === name)?.valueFrom?.fieldRef?.fieldPath
-      return fields[field ?? ''] ?? reference
+      const { fieldRef, configMapKeyRef: from } =
+        container.env!.find((variable) => variable.name === name)?.valueFrom ?? {}
+      if (from !== undefined && from.name === list.metadata!.name) return list.data![from.key]!
+      return fields[fieldRef?.fieldPath ?? ''] ?? reference
     }
     return container.args!.map((arg) => arg.replace(/\$\((\w+)\)/g, expand))
   }
@@ -149,6 +152,7 @@ describe('the Kubernetes manifests', () => {
   it('have only fields that Kubernetes knows, with values of their types', async () => {
     const modules: Record<string, string> = {
       Secret: 'core/v1',
+      ConfigMap: 'core/v1',
       Service: 'core/v1',
       PodDisruptionBudget: 'policy/v1',
       StatefulSet: 'apps/v1',
@@ -165,8 +169,8 @@ describe('the Kubernetes manifests', () => {
   it('run members that find each other by the names of their pods', async () => {
     const pods = Array.from({ length: replicas! }, (_, i) => `${set.metadata!.name}-${i}`)
     for (const pod of pods) {
-      const { cluster, dataDir, id, listen } = await configOf(argsOf(pod))
-      expect(id).toBe(pod)
+      const { cluster, dataDir, id, listen, voter } = await configOf(argsOf(pod))
+      expect([id, voter]).toEqual([pod, true])
       expect(cluster).toEqual(
         Object.fromEntries(pods.map((other) => [other, `ws://${other}.${serviceName}:${listen.port}`])),
       )

@@ -125,6 +125,7 @@ describe('the chart', { timeout: MINUTES }, () => {
     const inPod = {
       '$(POD_NAME)': 'mq-4',
       '$(POD_NAMESPACE)': 'shop',
+      '$(MEMBERS)': objects.find(({ kind, data }) => kind === 'ConfigMap' && data.cluster).data.cluster,
       '/tls/tls.crt': cert,
       '/tls/tls.key': key,
       '/tls/ca.crt': ca,
@@ -187,9 +188,10 @@ describe('the chart', { timeout: MINUTES }, () => {
     })
   })
 
-  it('restarts the nodes for other options, but not for other definitions', () => {
+  it('restarts the nodes for other options, but not for other definitions or more replicas', () => {
     const podOf = (more: object) => render({ ...everything, ...more }).set.spec!.template
     expect(podOf({ definitions: { file: '{}' } })).toEqual(podOf({}))
+    expect(podOf({ replicas: 7 })).toEqual(podOf({}))
     expect(podOf({ nodeOptions: { clusterName: 'other' } })).not.toEqual(podOf({}))
   })
 

@@ -7,8 +7,8 @@ image:
   pullPolicy: ''
   pullSecrets: [] # names of Secrets
 
-# The number of nodes. Three survive the loss of one, and five the loss of two. After raising it, add each new node with
-# `meshmq cluster add`. Before lowering it, remove the nodes with the highest numbers.
+# The number of nodes. Three survive the loss of one, and five the loss of two. Raising it restarts no pod, and the
+# new nodes join by themselves. Before lowering it, remove the nodes with the highest numbers with `meshmq cluster remove`.
 replicas: 3
 
 # An existing Secret with the keys `secret`, `tokens` and, for SQS and SNS, `access-key-secret`. Default: the name of the

@@ -69,7 +69,9 @@ spec:
             {{- if .Values.nodeOptions }}
             - --config=/options/node.json
             {{- end }}
-            - --cluster={{ include "meshmq.members" . }}
+            - --cluster=$(MEMBERS)
+            # A new pod joins by itself if the others have a cluster already.
+            - --voter
             {{- range $ports }}
             - --{{ .name }}=0.0.0.0:{{ .port }}
             {{- end }}
@@ -111,6 +113,9 @@ spec:
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
+            - name: MEMBERS
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}-members, key: cluster }
             # The heap follows from the memory limit below, less the room for buffers and Lua. Change both together.
             - name: NODE_OPTIONS
               value: --max-old-space-size={{ include "meshmq.oldSpaceMib" . }}
