@@ -3,7 +3,7 @@
  * loopback or from this node, or its origin must be listed.
  *
  * A matching `Host` header does not prove that this node served the page, because an attacker's domain may resolve to
- * the node's address (DNS rebinding). So the host must be an IP address, or the node's name in the `cluster` option.
+ * the node's address (DNS rebinding). So the host must be an IP address, or the name that the node advertises.
  */
 import { isIP } from 'node:net'
 import { isLoopbackHost } from '../config/address.ts'
@@ -16,9 +16,15 @@ export class OriginGuard {
   readonly #ownHost: string | undefined
   readonly #refused: RefusedOrigins
 
-  constructor({ cluster, id, origins, logger }: Pick<NodeConfig, 'cluster' | 'id' | 'origins' | 'logger'>) {
+  constructor({
+    advertise,
+    cluster,
+    id,
+    origins,
+    logger,
+  }: Pick<NodeConfig, 'advertise' | 'cluster' | 'id' | 'origins' | 'logger'>) {
     this.#allowed = origins
-    const url = cluster[id] ?? ''
+    const url = advertise ?? cluster[id] ?? ''
     this.#ownHost = URL.canParse(url) ? new URL(url).hostname : undefined
     this.#refused = new RefusedOrigins(logger, () => performance.now())
   }

@@ -25,9 +25,9 @@ async function startFounder(options: MeshNodeOptions = {}) {
 const refused = (node: MeshNode, why: string) => eventually(() => expect(node.status().alarms[0]).toContain(why))
 const idsAt = (node: MeshNode) => node.status().members.map(({ id }) => id)
 
-it('A node joins, serves, and leaves; its directory then fails instead of joining again', async () => {
+it('A node on its own thread joins, serves, and leaves; its directory then fails instead of joining again', async () => {
   const { mesh, founder, join } = await startFounder()
-  const node = await join()
+  const node = await join({ thread: true })
   await node.ready()
   await (await mesh.client('n2')).queue('jobs').declare()
   expect(founder.status().members[1]).toMatchObject({ id: 'n2', url: mesh.url('n2'), role: 'learner' })
@@ -35,7 +35,7 @@ it('A node joins, serves, and leaves; its directory then fails instead of joinin
   await expect(founder.leave()).rejects.toMatchObject({ code: 'Precondition' })
   await node.leave()
   expect(idsAt(founder)).toEqual(['n1'])
-  await expect((await join()).failed).rejects.toThrow("node 'n2' was removed from the cluster")
+  await expect((await join({ thread: true })).failed).rejects.toThrow("node 'n2' was removed from the cluster")
 })
 
 it('A node must prove the secret, and have a certificate for the address that it advertises', async () => {

@@ -3,6 +3,7 @@ import { OriginGuard } from '../../node/listeners/origin-guard.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 
 const guard = new OriginGuard({
+  advertise: undefined,
   id: 'n1',
   cluster: { n1: 'ws://n1.internal:7101', n2: 'ws://n2.internal:7101' },
   origins: ['https://app.example.com'],
