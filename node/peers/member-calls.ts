@@ -3,8 +3,8 @@
  * answers at an address. Each call has a socket of its own. The handshake carries the call, one frame carries the
  * answer, and the caller closes the socket.
  */
-import * as z from 'zod'
 import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
+import { isObject } from '../../wire/guards.ts'
 import { decode } from '../../wire/values/msgpack.ts'
 import { parseMemberUrl } from '../config/address.ts'
 import { Dialing, type MemberCall, type PeerIdentity } from './handshake.ts'
@@ -28,11 +28,15 @@ export interface CallResult {
   readonly answer: CallAnswer
 }
 
-const answerSchema = z.object({
-  leader: z.object({ id: z.string(), url: z.string().refine(parseMemberUrl) }).optional(),
-  isDone: z.boolean().optional(),
-  refusal: z.object({ code: z.custom<ErrorCode>(isErrorCode), message: z.string() }).optional(),
-})
+/** Throws an Error if the frame is malformed. */
+function decodeAnswer(frame: Uint8Array): CallAnswer {
+  const answer = decode(frame)
+  const { leader, refusal } = isObject(answer) ? answer : { leader: null, refusal: null }
+  const hasLeader = isObject(leader) && typeof leader.id === 'string' && parseMemberUrl(leader.url) !== undefined
+  const hasRefusal = isObject(refusal) && isErrorCode(refusal.code) && typeof refusal.message === 'string'
+  if ((hasLeader || leader === undefined) && (hasRefusal || refusal === undefined)) return answer as CallAnswer
+  throw new Error('not an answer to a call')
+}
 
 export class MemberCaller {
   readonly #options: MeshOptions
@@ -83,7 +87,7 @@ export class MemberCaller {
       socket.send(handshake.answer(challenge))
       socket.receive = (reply) => {
         const peer = handshake.complete(reply)
-        socket.receive = (frame) => end({ peer, answer: answerSchema.parse(decode(frame)) })
+        socket.receive = (frame) => end({ peer, answer: decodeAnswer(frame) })
       }
     }
   }

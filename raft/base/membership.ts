@@ -58,10 +58,13 @@ export function isImpostor(membership: Membership, { id, incarnation }: Member):
 }
 
 /**
- * The formats of a membership. They are on disk and on the wire: keep a reader for each. A release stops when it reads a
- * format that it does not know, before it applies an entry. So a membership is written in the oldest one that holds it.
+ * The formats of a membership: the first one, the one with a machine version, and the newest, which has addresses. They
+ * are on disk and on the wire: keep a reader for each. A release stops when it reads a format that it does not know,
+ * before it applies an entry. So a membership is written in the oldest one that holds it.
  */
-const Format = { first: 1, withMachineVersion: 2, withAddresses: 3 } as const
+const FIRST_FORMAT = 1
+const SECOND_FORMAT = 2
+const FORMAT_VERSION = 3
 
 /** The codes of `Member.joinsAs`. Never renumber them. */
 const JOINS_AS = [undefined, 'learner', 'voter'] as const
@@ -78,9 +81,9 @@ export function encodeMembership(membership: Membership): Uint8Array {
   const bytes: number[] = []
   if (machineVersion === undefined) {
     invariant(!hasAddresses, 'membership: addresses without a machine version')
-    bytes.push(Format.first)
+    bytes.push(FIRST_FORMAT)
   } else {
-    bytes.push(hasAddresses ? Format.withAddresses : Format.withMachineVersion)
+    bytes.push(hasAddresses ? FORMAT_VERSION : SECOND_FORMAT)
     putUint16(bytes, machineVersion)
   }
   putString(bytes, membership.clusterId)
@@ -115,10 +118,10 @@ function putString(bytes: number[], text: string): void {
 export function decodeMembership(data: Uint8Array): Membership {
   const reader = new Reader(data)
   const format = reader.uint8()
-  const isKnown = format >= Format.first && format <= Format.withAddresses
+  const isKnown = format >= FIRST_FORMAT && format <= FORMAT_VERSION
   invariant(isKnown, () => `membership: format ${format} is unknown to this program`)
-  const hasAddresses = format === Format.withAddresses
-  const raised = format !== Format.first && { machineVersion: reader.uint16() }
+  const hasAddresses = format === FORMAT_VERSION
+  const raised = format !== FIRST_FORMAT && { machineVersion: reader.uint16() }
   const clusterId = reader.text()
   const voters = reader.members(hasAddresses)
   const votersOutgoing = reader.members(hasAddresses)
