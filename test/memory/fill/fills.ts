@@ -21,6 +21,7 @@ const patient = { timeoutMs: HANG_MS }
 const unique = () => randomUUID()
 /** Names near their limit, so that the heap fills before a limit on their number is reached. */
 const long = () => unique().repeat(6)
+const never = () => new Promise<never>(() => {})
 const body = Buffer.from('1')
 
 /** A step with this many calls at once. All of them have ended when it rejects. */
@@ -175,6 +176,26 @@ export const sdkObjects: Record<string, Fill> = {
     start: async (node) => async () => {
       const client = await node.sdk()
       await times(1_000, () => client.respond(unique().replaceAll('-', '.'), () => 1))()
+    },
+  },
+  'streamed replies that stay open': {
+    start: async (node) => async () => {
+      const [client, topic] = [await node.sdk(), long()]
+      await client.respond(topic, async function* () {
+        yield 1
+        await never()
+      })
+      await times(10_000, () => client.requestStream(topic, 1, patient).next())()
+    },
+  },
+  'requests to all responders that stay open': {
+    start: async (node) => async () => {
+      const [client, topic] = [await node.sdk(), long()]
+      await times(100, () => client.respond(topic, ({ body }) => body || never()))()
+      for (let i = 0; i < 100; i++) client.requestAll(topic, 0, { timeoutMs: HOUR_MS }).catch(() => {})
+      await Promise.all([client.responders(), client.admin.services()])
+      // `requestAll` reports a refusal only when all its requests have ended.
+      await times(100, () => client.request(topic, 1, patient))()
     },
   },
   'broadcast listeners': {

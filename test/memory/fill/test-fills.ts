@@ -13,7 +13,7 @@ const STEPS_MAX = 5_000
 const WAITING = 1_000
 /** The alarm's text, a limit's text, or Kafka's errors for a full disk and an unavailable coordinator. */
 const CLEAR_ERROR =
-  /low on memory|already|limit|as many|more than|larger heap|no more connections|Disk error|coordinator/i
+  /low on memory|already|limit|as many|more than|larger heap|no more connections|too many requests|Disk error|coordinator/i
 
 async function drain(node: SmallNode, name: string): Promise<number> {
   const queue = node.client.queue(name)
