@@ -476,6 +476,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock,
       peerTimeoutMs: peerTimeoutOf(config),
       graceMs: config.detachGraceMs,
+      heapBudgetBytes: config.heapBudgetBytes,
       generateNonce,
       replica: this.replica,
       gateway: this.gateway,

@@ -99,6 +99,8 @@ export interface RequestsOptions {
   readonly peerTimeoutMs: number
   /** How long a session without a socket may take to reconnect and continue, milliseconds. */
   readonly graceMs: number
+  /** Bounds the number of waiting requests. */
+  readonly heapBudgetBytes?: number
   /** Generates the unguessable safe integer that ties a reply to one attempt to deliver its request. */
   readonly generateNonce: () => number
   readonly replica: Pick<Replica, 'barrier' | 'machine' | 'ready'>
@@ -110,7 +112,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   readonly stats: RequestStats
   readonly #options: RequestsOptions
   readonly #betweenNodesMs: number
-  readonly #waiting = new WaitingRequests()
+  readonly #waiting: WaitingRequests
   readonly #parked: ParkedReplies
   readonly #handover: ShutdownHandover
   readonly #picker: ResponderPicker
@@ -135,6 +137,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { machine } = replica
     this.#options = options
     this.#betweenNodesMs = BETWEEN_NODES_TIMEOUTS * peerTimeoutMs
+    this.#waiting = new WaitingRequests(options.heapBudgetBytes)
     this.#parked = new ParkedReplies(clock)
     this.#handover = new ShutdownHandover({ clock, peerTimeoutMs, mesh })
     this.#out = new Outgoing({ mesh, handover: this.#handover, unsent: this })

@@ -19,6 +19,10 @@ export const NODE_BYTES_MAX = 256 * 1024 * 1024
 const REFUSAL_MS = 100
 /** The bytes that a waiting request counts towards the memory limits, in addition to its message. */
 const WAITING_BYTES = 256
+/** With a long topic, a waiting request takes about 750 bytes of heap. So all of them take under a fifth of the heap. */
+const HEAP_BYTES_PER_REQUEST = 4_096
+/** However small its heap is, a node lets this many requests wait. */
+const NODE_REQUESTS_MIN = 16_384
 
 export class Waiting {
   readonly topic: string
@@ -165,7 +169,14 @@ interface Requester {
 export class WaitingRequests {
   /** The requests that wait for replies, by the requester's session and then by its request number. */
   readonly #requesters = new Map<number, Requester>()
+  readonly #countMax: number
+  #count = 0
   #bytes = 0
+
+  /** A budget of 0 means that the size of the heap is unknown. */
+  constructor(heapBudgetBytes = 0) {
+    this.#countMax = Math.max(NODE_REQUESTS_MIN, heapBudgetBytes / HEAP_BYTES_PER_REQUEST || Number.POSITIVE_INFINITY)
+  }
 
   get bytes(): number {
     return this.#bytes
@@ -182,13 +193,14 @@ export class WaitingRequests {
   add(requester: number, request: number, waiting: Waiting): boolean {
     const known = this.#requesters.get(requester)
     const more = waiting.bytes
-    if (this.#bytes + more > NODE_BYTES_MAX) return false
+    if (this.#bytes + more > NODE_BYTES_MAX || this.#count >= this.#countMax) return false
     if (known !== undefined) {
       if (known.requests.size >= REQUESTS_PER_SESSION_MAX || known.bytes + more > SESSION_BYTES_MAX) return false
       this.delete(requester, request)
     }
     const { requests } = this.#addUsage(requester, more)
     requests.set(request, waiting)
+    this.#count++
     return true
   }
 
@@ -196,6 +208,7 @@ export class WaitingRequests {
     const waiting = this.#requesters.get(requester)?.requests.delete(request)
     if (waiting === undefined) return
     waiting.release()
+    this.#count--
     this.#addUsage(requester, -waiting.bytes)
   }
 

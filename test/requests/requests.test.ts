@@ -296,6 +296,15 @@ describe('requests that wait', () => {
     expect(requests.add(1, 1, waiting(0))).toBe(true)
   })
 
+  it("are limited in number by the node's heap", () => {
+    const requests = new WaitingRequests(128 * 2 ** 20)
+    let taken = 0
+    for (let request = 0; request < 40_000; request++) if (requests.add(request % 10, request, waiting(0))) taken++
+    expect(taken).toBe(32_768)
+    requests.delete(0, 0)
+    expect([1, 2].map((request) => requests.add(10, request, waiting(0)))).toEqual([true, false])
+  })
+
   it('are limited in number for each session', () => {
     const requests = new WaitingRequests()
     for (let request = 0; request < REQUESTS_PER_SESSION_MAX; request++) {
