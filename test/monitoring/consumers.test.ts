@@ -116,8 +116,12 @@ const groups: Record<string, { create: Call; read: Call; after: object }> = {
 const removals: Record<string, Call> = {
   retention: (s) => s.root.stream(s.name).setRetention({ count: 1 }),
   XTRIM: (s) => s.redis().xtrim(s.name, 'MAXLEN', 1),
-  DeleteRecords: async ({ kafka, name }) =>
-    (await kafka()).call('DeleteRecords', { topics: [{ name, partitions: [{ offset: 1 }] }] }),
+  DeleteRecords: async ({ kafka, name }) => {
+    const client = await kafka()
+    // Kafka trims only what it has used.
+    await client.call('Metadata', { topics: [{ name }], allowAutoTopicCreation: true })
+    await client.call('DeleteRecords', { topics: [{ name, partitions: [{ offset: 1 }] }] })
+  },
 }
 
 const pairs = Object.keys(groups).flatMap((group) => Object.keys(removals).map((removal) => [group, removal] as const))

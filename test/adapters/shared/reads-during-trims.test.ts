@@ -71,6 +71,9 @@ it.each<[string, unknown, Read]>([
   const name = `stream-${++streams}`
   const [stream, body] = [client.stream(name), Buffer.alloc(3_000)]
   await stream.declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })
+  // Kafka trims only what it has used.
+  const kafka = await wireClientOf(mesh)
+  await kafka.call('Metadata', { topics: [{ name }], allowAutoTopicCreation: true })
   await stream.append('t', body)
   // The cluster's clock is rounded, so a millisecond would not do.
   const timeMs = Date.now() + 10
@@ -105,9 +108,10 @@ it.each<[string, unknown, Read]>([
     }
     expect(held, `the read gave ${held || (await result)} without opening the file`).not.toBe('')
     const topics = [{ name, partitions: [{ offset: KEPT_FROM }] }]
-    await (await wireClientOf(mesh)).call('DeleteRecords', { topics })
+    const trimmed = await kafka.call('DeleteRecords', { topics })
+    expect(trimmed.topics[0]!.partitions[0]!.errorCode).toBe(Code.none)
     await eventually(async () => {
-      await client.publish('filler', Buffer.alloc(MIB / 2))
+      await client.publish('filler', Buffer.alloc(MIB / 2), { requireQueue: false })
       return !readdirSync(path.dirname(held)).includes(path.basename(held))
     })
   } finally {
