@@ -15,9 +15,10 @@ export interface Member {
 export interface Declaration extends Member {
   readonly kind: 'function' | 'class' | 'type'
   readonly isExported: boolean
-  /** Inherited members are included, so that each table of options is complete. */
   readonly properties: readonly Member[]
   readonly methods: readonly Member[]
+  /** The names of the members that are described at another type, by the name of that type. */
+  readonly inherited: ReadonlyMap<string, readonly string[]>
 }
 
 /** Returns the declarations of each entry point. A type is listed once, with the first entry point that uses it. */
@@ -65,7 +66,14 @@ class DeclarationReader {
     const isExported = exported !== undefined
     this.#listed.add(symbol)
     const node = symbol.declarations![0]!
-    const common = { name, isExported, comment: this.#commentOf(symbol), properties: [], methods: [] }
+    const common = {
+      name,
+      isExported,
+      comment: this.#commentOf(symbol),
+      properties: [],
+      methods: [],
+      inherited: new Map(),
+    }
     if (ts.isFunctionDeclaration(node)) return { ...common, ...this.#readMethod(symbol, name), kind: 'function' }
     const type = this.#checker.getDeclaredTypeOfSymbol(symbol)
     const head = name + this.#printTypeParameters(node as ts.InterfaceDeclaration)
@@ -76,9 +84,19 @@ class DeclarationReader {
     // Users cannot reach the constructor or the static members of a class that is exported as a type only.
     const isValue = isClass && isExported && !exported.declarations!.some(ts.isTypeOnlyExportDeclaration)
     const statics = isValue ? this.#checker.getTypeOfSymbol(symbol).getProperties() : []
-    const members = [...statics, ...type.getProperties()].filter(({ declarations }) =>
-      this.#isPublic(declarations?.[0]),
-    )
+    const all = [...statics, ...type.getProperties()].filter(({ declarations }) => this.#isPublic(declarations?.[0]))
+    const members: ts.Symbol[] = []
+    const inherited = new Map<string, string[]>()
+    for (const member of all) {
+      const base = this.#baseThatDescribes(member, type)
+      if (base === undefined) {
+        members.push(member)
+        continue
+      }
+      this.#mentioned.add(base)
+      const baseName = this.#publicNames.get(base) ?? base.name
+      inherited.set(baseName, [...(inherited.get(baseName) ?? []), nameOf(member)])
+    }
     const isMethod = (member: ts.Symbol) => (member.flags & ts.SymbolFlags.Method) !== 0
     const constructors = isValue ? node.members.filter(ts.isConstructorDeclaration) : []
     const code = constructors
@@ -90,7 +108,25 @@ class DeclarationReader {
       code: head === name ? code : [`${isClass ? 'class' : 'interface'} ${head}`, ...code],
       properties: members.filter((member) => !isMethod(member)).map((member) => this.#readProperty(member)),
       methods: members.filter(isMethod).map((member) => this.#readMethod(member, nameOf(member))),
+      inherited,
     }
+  }
+
+  /**
+   * The interface from which `type` inherits `member`, if the reference can link there. It cannot if `type` changes
+   * whether the member is optional, or picks only some members of an internal interface, whose others are not public.
+   */
+  #baseThatDescribes(member: ts.Symbol, type: ts.Type): ts.Symbol | undefined {
+    const { parent } = member.declarations![0]!
+    if (!ts.isInterfaceDeclaration(parent)) return undefined
+    const base = this.#checker.getSymbolAtLocation(parent.name)!
+    if (base === type.symbol) return undefined
+    const baseType = this.#checker.getDeclaredTypeOfSymbol(base)
+    if ((baseType.getProperty(member.name)!.flags ^ member.flags) & ts.SymbolFlags.Optional) return undefined
+    const hasAll = baseType.getProperties().every(({ name }) => type.getProperty(name) !== undefined)
+    // Links go by name, so they cannot lead to an internal interface that has the name of an exported type.
+    const hasOwnName = ![...this.#publicNames.values()].includes(base.name)
+    return this.#publicNames.has(base) || (hasAll && hasOwnName) ? base : undefined
   }
 
   #readProperty(symbol: ts.Symbol): Member {

@@ -8,7 +8,7 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import ts from 'typescript'
 import { readDeclarations } from './declarations.ts'
-import { renderPages, undocumented } from './markdown.ts'
+import { renderPages, splitOff, undocumented } from './markdown.ts'
 
 const entryPoints = [
   { title: 'meshmq', source: 'client/index.ts', summary: 'The client SDK, for Node.js and browsers.' },
@@ -26,13 +26,23 @@ const declarations = readDeclarations(
   entryPoints.map(({ source }) => path.join(root, source)),
   options,
 )
-const files = renderPages(
-  entryPoints.map((entry, i) => ({
-    ...entry,
-    file: `${path.basename(entry.title)}.md`,
-    declarations: declarations[i]!,
-  })),
-)
+const [client, ...rest] = entryPoints.map((entry, i) => ({
+  ...entry,
+  file: `${path.basename(entry.title)}.md`,
+  declarations: declarations[i]!,
+}))
+const { own, others } = splitOff('Admin', client!.declarations)
+const files = renderPages([
+  { ...client!, declarations: others },
+  {
+    ...client!,
+    heading: 'Administration',
+    file: 'admin.md',
+    summary: '`client.admin`, and the types that only its calls use.',
+    declarations: own,
+  },
+  ...rest,
+])
 
 const missing = undocumented(declarations.flat())
 for (const name of missing) console.error(`${name} has no doc comment`)

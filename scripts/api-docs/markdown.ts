@@ -1,9 +1,11 @@
-/** Renders declarations as Markdown: one page for each entry point, a table for properties, and links between types. */
+/** Renders declarations as Markdown: pages for the entry points, a table for properties, and links between types. */
 import type { Declaration, Member } from './declarations.ts'
 
 export interface Page {
   /** The module specifier, such as `meshmq/node`. */
   readonly title: string
+  /** For a page that has only a part of its module. */
+  readonly heading?: string
   readonly file: string
   readonly summary: string
   readonly declarations: readonly Declaration[]
@@ -23,6 +25,28 @@ export function renderPages(pages: readonly Page[]): Map<string, string> {
     'Options that end in `Ms` are in milliseconds. `?` marks an optional property. Calls reject unknown options.',
   ]
   return new Map([['README.md', join(index)], ...pages.map((page) => [page.file, renderPage(page, pages)] as const)])
+}
+
+/**
+ * Separates the class `name`, with the types that only it leads to, from the other declarations of an entry point.
+ * A type that another function or class also leads to stays with the others.
+ */
+export function splitOff(name: string, all: readonly Declaration[]): { own: Declaration[]; others: Declaration[] } {
+  const byName = new Map(all.map((each) => [each.name, each]))
+  const reachableFrom = (roots: readonly Declaration[]) => {
+    const reached = new Set(roots)
+    for (const { code, properties, methods, inherited } of reached) {
+      const text = [...code, ...[...properties, ...methods].flatMap((member) => member.code), ...inherited.keys()]
+      for (const word of text.join(' ').match(/\w+/g) ?? []) {
+        if (word !== name && byName.has(word)) reached.add(byName.get(word)!)
+      }
+    }
+    return reached
+  }
+  const own = reachableFrom([byName.get(name)!])
+  const shared = reachableFrom(all.filter((each) => !own.has(each)))
+  const isOwn = (each: Declaration) => own.has(each) && !shared.has(each)
+  return { own: all.filter(isOwn), others: all.filter((each) => !isOwn(each)) }
 }
 
 /** Lists the exported declarations, and the members of any declaration, that have no doc comment. */
@@ -47,11 +71,17 @@ function renderPage(page: Page, pages: readonly Page[]): string {
     if (names.length > 0) contents.push(`**${section}:** ${names.join(', ')}`)
     body.push(`## ${section}`, ...declarations.flatMap((declaration) => renderDeclaration(declaration, links)))
   }
-  return join([NOTICE, `# \`${page.title}\``, `${page.summary} [All entry points](README.md)`, ...contents, ...body])
+  return join([
+    NOTICE,
+    `# ${page.heading ?? `\`${page.title}\``}`,
+    `${page.summary} [All entry points](README.md)`,
+    ...contents,
+    ...body,
+  ])
 }
 
 function renderDeclaration(declaration: Declaration, links: ReadonlyMap<string, string>): string[] {
-  const { name, kind, isExported, properties, methods } = declaration
+  const { name, kind, isExported, properties, methods, inherited } = declaration
   const rows = properties.map((property) => {
     const cells = [
       `\`${property.name}\``,
@@ -65,6 +95,7 @@ function renderDeclaration(declaration: Declaration, links: ReadonlyMap<string, 
     isExported ? '' : '*Not exported by name.*',
     ...renderCode(declaration, links),
     rows.length > 0 ? ['| Property | Type | Description |', '|---|---|---|', ...rows].join('\n') : '',
+    ...[...inherited].map(([base, names]) => `From ${linkTypes(base, links)}: \`${names.join('`, `')}\`.`),
     ...methods.flatMap((method) => [`#### ${name}.${method.name}()`, ...renderCode(method, links)]),
   ]
 }

@@ -3,7 +3,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Declaration, readDeclarations } from '../../scripts/api-docs/declarations.ts'
-import { renderPages, undocumented } from '../../scripts/api-docs/markdown.ts'
+import { renderPages, splitOff, undocumented } from '../../scripts/api-docs/markdown.ts'
 import { checkAnchors } from '../tidy/documents.ts'
 
 const sources = {
@@ -14,12 +14,18 @@ const sources = {
       /** Cancels the call. */
       readonly signal?: 'a' | 'b'
     }
+    interface Internal {
+      /** Picked. */
+      readonly picked: number
+      readonly unpicked: number
+    }
+    type OnlyPicked = { [Name in keyof Internal as Name extends 'picked' ? Name : never]: Internal[Name] }
     interface Rate {
       /** Per second. */
       readonly count: number
     }
     /** The options of a job. */
-    export interface JobOptions extends Base {
+    export interface JobOptions extends Base, OnlyPicked {
       /**
        * The limit,
        * on two lines.
@@ -56,9 +62,27 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it('lists inherited options, each on one row', () => {
+it('lists options, each on one row', () => {
   expect(page).toContain('| `rate?` | [`Rate`](#rate) | The limit, on two lines. |')
   expect(page).toContain("| `signal?` | `'a' \\| 'b'` | Cancels the call. |")
+})
+
+it('links to inherited options instead of repeating their rows', () => {
+  expect(page).toContain('From [`Base`](#base): `signal`.')
+  expect(page.match(/Cancels the call/g)).toHaveLength(1)
+})
+
+it('has the row of an option that is picked from an internal type, and none of its other members', () => {
+  expect(page).toContain('| `picked` | `number` | Picked. |')
+  expect(page).not.toContain('unpicked')
+})
+
+it('splits off a declaration with the types that only it leads to', () => {
+  const { own } = splitOff(
+    'job',
+    declarations.concat({ ...declarations.find(({ name }) => name === 'Job')!, name: 'Other', code: ['Rate'] }),
+  )
+  expect(own.map(({ name }) => name)).toEqual(['Base', 'job', 'Job', 'JobOptions', 'WorkerPool'])
 })
 
 it('documents a type that is mentioned but not exported', () => {
