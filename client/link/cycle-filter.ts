@@ -1,6 +1,6 @@
 /**
  * Keeps messages from circulating between linked clusters. A message that has already been in the destination's cluster
- * is not copied there again, unless that cluster has lost it (ADR 60). Each page of messages gets a new instance.
+ * is not copied there again, unless that cluster has lost it (ADR 54). Each page of messages gets a new instance.
  */
 import { limits } from '../../wire/limits.ts'
 import { includesPoint, isForgotten } from '../../wire/model/links/term-history.ts'

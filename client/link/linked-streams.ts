@@ -2,7 +2,7 @@
  * When a link copies a message, bindings may route the copy to further streams. Such a stream may have its own link
  * from the same source cluster. This file decides whether that stream gets the copy: it does, unless its own link also
  * copies the message. The destination rejects a copy that lacks this decision, and names the stream in its error
- * (ADR 60).
+ * (ADR 54).
  */
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'

@@ -1,4 +1,4 @@
-/** Copied data directories, wrong endpoints and replicas of the bucket, on whole simulated nodes (ADR 59). */
+/** Copied data directories, wrong endpoints and replicas of the bucket, on whole simulated nodes (ADR 53). */
 import { describe, expect, it } from 'vitest'
 import type { MissingObjects } from '../../client/index.ts'
 import { claimIntervalOf } from '../../node/bucket/claims/claimer.ts'

@@ -469,7 +469,7 @@ export type ControlCommand =
   /**
    * Sets the bucket for offloaded segments. Since machine version 6. If `deleteAfterMs` is absent, the deletion delay
    * keeps its value. Since version 7, the command may also record which folder of the bucket the cluster has claimed as
-   * its own (ADR 59).
+   * its own (ADR 53).
    */
   | ({
       readonly type: 'setBucket'

@@ -1,5 +1,5 @@
 /**
- * Periodically checks the claims (ownership markers) in the cluster's folder of the bucket (ADR 59). It renews the
+ * Periodically checks the claims (ownership markers) in the cluster's folder of the bucket (ADR 53). It renews the
  * cluster's claim, and moves the cluster to a new folder if another cluster has claimed the present one.
  */
 

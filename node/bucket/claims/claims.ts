@@ -1,6 +1,6 @@
 /**
  * Checks that this node uses the cluster's object store, and that no other cluster writes to the cluster's folder. Both
- * follow from the folder's *claims*: marker objects with which a cluster records its ownership (ADR 59).
+ * follow from the folder's *claims*: marker objects with which a cluster records its ownership (ADR 53).
  */
 
 import { firstSorted } from '../../../wire/collections/first-sorted.ts'

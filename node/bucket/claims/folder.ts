@@ -1,4 +1,4 @@
-/** Lists and writes a bucket folder's ownership markers (claims), and tells which are this cluster's (ADR 59). */
+/** Lists and writes a bucket folder's ownership markers (claims), and tells which are this cluster's (ADR 53). */
 import { includesPoint, TERMS_KEPT_MAX, type TermSpan } from '../../../wire/model/links/term-history.ts'
 import {
   type BucketIdentity,

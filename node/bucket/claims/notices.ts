@@ -1,7 +1,7 @@
 /**
  * A restored or copied cluster *borrows* objects in the original cluster's folder until it has copied them. Meanwhile
  * it keeps renewing a `borrowed-by` marker object (a *notice*) in that folder. The folder's owner deletes nothing while
- * such a marker is valid (ADR 59).
+ * such a marker is valid (ADR 53).
  */
 import { folderPathOf } from '../../machine/index.ts'
 import { type BucketContext, listAll } from '../context.ts'

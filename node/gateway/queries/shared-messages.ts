@@ -1,7 +1,7 @@
 /**
  * Answers the query `sharedMessages`, which says which messages of one stream are also in a second stream. A link's
  * runner uses it to compare its source with the sources of other links. The runner needs no permission to read these
- * other streams (ADR 60).
+ * other streams (ADR 54).
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'

@@ -1,5 +1,5 @@
 /**
- * A claim is an object with which a cluster marks a folder of the bucket as its own (ADR 59). The object's name encodes
+ * A claim is an object with which a cluster marks a folder of the bucket as its own (ADR 53). The object's name encodes
  * a point in the cluster's Raft log. Two clusters that began with the same data have different Raft terms afterwards,
  * so each can recognize the other's claims.
  */

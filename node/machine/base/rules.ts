@@ -254,7 +254,7 @@ const firstVersions = {
   keepsSharedLists: 6,
   /** A stream may hold Kafka record batches as their producers sent them (stored batches, ADR 43). */
   hasStoredBatches: 6,
-  /** A stream's binding records when it was added, so links can tell which messages came through it (ADR 60). */
+  /** A stream's binding records when it was added, so links can tell which messages came through it (ADR 54). */
   recordsBindingTimes: 7,
   /** The state lists the recent Raft terms, by which links detect a rollback (ADR 54). */
   recordsTerms: 6,
@@ -282,7 +282,7 @@ const firstVersions = {
   /** Streams may offload their segments to a bucket. */
   hasBucket: 6,
   /**
-   * The state records the cluster's latest claim of ownership in the bucket, and which objects are damaged (ADR 59).
+   * The state records the cluster's latest claim of ownership in the bucket, and which objects are damaged (ADR 53).
    * The bucket may be replaced with a replica of it, and a bucket's name may have underscores. Lost objects are copied
    * even if they are in another cluster's folder.
    */
@@ -300,7 +300,7 @@ const firstVersions = {
   hasMemoryAlarm: 7,
   /**
    * A flow's job is reopened when its dead letter returns to a queue, and a returning parent waits for its children
-   * again. A cancelled job is not retried. A failed parent names the error that caused its failure (ADR 62).
+   * again. A cancelled job is not retried. A failed parent names the error that caused its failure (ADR 55).
    */
   resumesFlows: 7,
   /**

@@ -1,7 +1,7 @@
 /**
  * The rules for a job of a flow that is redriven, moved or requeued. These are the only cases in which a parent can be
  * ready while one of its children is incomplete. The checks here keep such a parent from being delivered before its
- * children end (ADR 62).
+ * children end (ADR 55).
  */
 
 import { resetForMove, withTransfer } from '../backlog/message-metadata.ts'

@@ -36,7 +36,7 @@ export function isFolderName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z\d]{1,32}$/.test(value)
 }
 
-/** Records the cluster's ownership claim on a folder of the bucket (ADR 59), and switches to that folder. */
+/** Records the cluster's ownership claim on a folder of the bucket (ADR 53), and switches to that folder. */
 export function setClaim({ bucket }: State, folder: string, claim: Claim): void {
   if (folder !== bucket.folder) bucket.leaveFolder(folder)
   bucket.claim = claim

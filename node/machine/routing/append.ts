@@ -54,7 +54,7 @@ export function appendRoute(
 }
 
 /**
- * Adjusts the route of a message that a link has copied from another cluster (ADR 60), according to the attributes
+ * Adjusts the route of a message that a link has copied from another cluster (ADR 54), according to the attributes
  * `streamId`, `linkSource` and `skipsBindings`. These attributes exist since machine version 7.
  */
 function copyRoute(

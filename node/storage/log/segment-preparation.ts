@@ -5,7 +5,7 @@
  * For small batches the file is filled with synced zeros, because overwriting existing blocks costs about half of what
  * allocating them costs (docs/internals/adr/0001). If there is a spare, the zeros go into the spare, which then takes
  * the name of the empty file that was made before. For large batches the zeros cost more than they save, so the file
- * stays sparse (docs/internals/adr/0024).
+ * stays sparse.
  *
  * Recovery relies on two rules. First, a segment's successor exists, and its directory entry is synced, before the
  * segment gets its first batch (trap 25). So recovery detects when the last file is lost. Second, files are created

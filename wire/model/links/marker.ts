@@ -1,7 +1,7 @@
 /**
  * A marker records that a stream is the destination of a link from a given cluster. It is a key in the store
  * `meshmq.links`. If another link copies a message from the same cluster, bindings must not route that copy to the
- * marked stream (ADR 60). The state machine reads markers, so a change of their format needs a new machine version.
+ * marked stream (ADR 54). The state machine reads markers, so a change of their format needs a new machine version.
  */
 import { hashOf } from './hash.ts'
 

@@ -139,7 +139,7 @@ export interface MissingObjects {
 }
 
 /**
- * A claim that a node has written to the bucket, to mark `folder` as this cluster's (ADR 59). If `folder` differs from
+ * A claim that a node has written to the bucket, to mark `folder` as this cluster's (ADR 53). If `folder` differs from
  * `formerFolder`, the cluster moves to that new folder.
  */
 export interface FolderClaim {
