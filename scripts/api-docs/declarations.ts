@@ -93,8 +93,7 @@ class DeclarationReader {
         members.push(member)
         continue
       }
-      this.#mentioned.add(base)
-      const baseName = this.#publicNames.get(base) ?? base.name
+      const baseName = this.#publicNames.get(base)!
       inherited.set(baseName, [...(inherited.get(baseName) ?? []), nameOf(member)])
     }
     const isMethod = (member: ts.Symbol) => (member.flags & ts.SymbolFlags.Method) !== 0
@@ -112,21 +111,14 @@ class DeclarationReader {
     }
   }
 
-  /**
-   * The interface from which `type` inherits `member`, if the reference can link there. It cannot if `type` changes
-   * whether the member is optional, or picks only some members of an internal interface, whose others are not public.
-   */
+  /** The exported interface from which `type` inherits `member`, unless `type` changes whether it is optional. */
   #baseThatDescribes(member: ts.Symbol, type: ts.Type): ts.Symbol | undefined {
     const { parent } = member.declarations![0]!
     if (!ts.isInterfaceDeclaration(parent)) return undefined
     const base = this.#checker.getSymbolAtLocation(parent.name)!
-    if (base === type.symbol) return undefined
-    const baseType = this.#checker.getDeclaredTypeOfSymbol(base)
-    if ((baseType.getProperty(member.name)!.flags ^ member.flags) & ts.SymbolFlags.Optional) return undefined
-    const hasAll = baseType.getProperties().every(({ name }) => type.getProperty(name) !== undefined)
-    // Links go by name, so they cannot lead to an internal interface that has the name of an exported type.
-    const hasOwnName = ![...this.#publicNames.values()].includes(base.name)
-    return this.#publicNames.has(base) || (hasAll && hasOwnName) ? base : undefined
+    if (base === type.symbol || !this.#publicNames.has(base)) return undefined
+    const original = this.#checker.getDeclaredTypeOfSymbol(base).getProperty(member.name)!
+    return (original.flags ^ member.flags) & ts.SymbolFlags.Optional ? undefined : base
   }
 
   #readProperty(symbol: ts.Symbol): Member {

@@ -8,24 +8,23 @@ import { checkAnchors } from '../tidy/documents.ts'
 
 const sources = {
   'index.ts': `
-    export { job, type Job, type JobOptions, type Pool as WorkerPool } from './jobs.ts'`,
+    export { type Base, job, type Job, type JobOptions, type Pool as WorkerPool } from './jobs.ts'`,
   'jobs.ts': `
-    interface Base {
+    /** The options of every call. */
+    export interface Base {
       /** Cancels the call. */
       readonly signal?: 'a' | 'b'
     }
     interface Internal {
-      /** Picked. */
-      readonly picked: number
-      readonly unpicked: number
+      /** Rare. */
+      readonly extra: number
     }
-    type OnlyPicked = { [Name in keyof Internal as Name extends 'picked' ? Name : never]: Internal[Name] }
     interface Rate {
       /** Per second. */
       readonly count: number
     }
     /** The options of a job. */
-    export interface JobOptions extends Base, OnlyPicked {
+    export interface JobOptions extends Base, Internal {
       /**
        * The limit,
        * on two lines.
@@ -72,9 +71,9 @@ it('links to inherited options instead of repeating their rows', () => {
   expect(page.match(/Cancels the call/g)).toHaveLength(1)
 })
 
-it('has the row of an option that is picked from an internal type, and none of its other members', () => {
-  expect(page).toContain('| `picked` | `number` | Picked. |')
-  expect(page).not.toContain('unpicked')
+it('has the row of an option that is inherited from an internal type', () => {
+  expect(page).toContain('| `extra` | `number` | Rare. |')
+  expect(page).not.toContain('Internal')
 })
 
 it('splits off a declaration with the types that only it leads to', () => {
