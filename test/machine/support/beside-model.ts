@@ -444,7 +444,7 @@ function compareSessions(machine: Machine, model: Model): void {
     })
     expectEqual(
       machine.sessions.listeners(topic),
-      heard.map(({ id, session }) => ({ session: session.id, listener: id, to: session.to })),
+      heard.map(({ id, session, pattern }) => ({ session: session.id, listener: id, pattern, to: session.to })),
     )
   }
 }
