@@ -35,6 +35,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
     },
     broadcasts: core.broadcasts,
     sendBudget: gateway.sendBudget,
+    stallWatch: gateway.stallWatch,
     coordinator: replica.coordinator,
     cluster: {
       get id() {

@@ -5,6 +5,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
+import { isDeletion } from '../../wire/frames/deletions.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
@@ -27,6 +28,11 @@ import { type RawConsumeOptions, RawConsumer, type RawConsumerCallbacks } from '
 import { RawDelivery } from './raw-delivery.ts'
 
 const QUERY_RETRY_MS = 100
+
+/** Returns a promise if a deletion must wait. A rejection keeps it from being sent. */
+type DeletionGuard = () => Promise<void> | undefined
+
+const guards = new WeakMap<Session, DeletionGuard>()
 
 export class RawClient {
   readonly #session: Session
@@ -93,7 +99,13 @@ export class RawClient {
 
   /** `onResult` is called when the command is applied, before any later incoming frame is processed. */
   command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
-    return this.#session.publisher.command(command, this.#context.commandTimeoutMs, onResult)
+    const send = () => this.#session.publisher.command(command, this.#context.commandTimeoutMs, onResult)
+    return (isDeletion(command) ? guards.get(this.#session)?.() : undefined)?.then(send) ?? send()
+  }
+
+  /** Applies to every `RawClient` of this client. */
+  guardDeletions(guard: DeletionGuard): void {
+    guards.set(this.#session, guard)
   }
 
   /** If the node rejects the query with Overloaded, it is retried until the command deadline. */

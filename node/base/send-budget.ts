@@ -6,8 +6,11 @@
  *   another client, and each can exceed the budget by the message that is being sent.
  * - Output that cannot wait, such as broadcasts, calls `pushed`. While the budget is full and such output takes more
  *   than half of it, the listener with the most is disconnected. A payload that listeners share counts once.
+ * - The reply to a read has a size only when it is built. If its client can ask again, it is then treated like a
+ *   broadcast, and further large reads wait for `untilRoom`.
  */
 import type { Clock } from '../../raft/index.ts'
+import { pause } from './clock.ts'
 import { MemoryBudget } from './memory-budget.ts'
 
 /** The budget has room for this many full send buffers, and at least for the default size of these. */
@@ -21,6 +24,8 @@ const UNCOUNTED_BYTES_MAX = 64 * 1024
  */
 const BURST_MS = 1_000
 const BURST_FACTOR = 2
+/** The interval at which a read that waits looks for room, milliseconds. */
+const ROOM_CHECK_MS = 50
 /** Each listener counts this much of a shared payload as its own. Less is copied, and a reference takes memory too. */
 const UNSHARED_BYTES = 4 * 1024
 
@@ -71,6 +76,28 @@ export class SendBudget extends MemoryBudget {
     this.#clock.defer(() => this.#clock.defer(() => this.#dropListeners()))
   }
 
+  /**
+   * Returns a promise while the budget is full of output for which clients can be disconnected. So the wait ends within
+   * about `BURST_MS`, whatever those clients do.
+   */
+  untilRoom(): Promise<void> | undefined {
+    return this.#isCrowded ? this.#makeRoom() : undefined
+  }
+
+  async #makeRoom(): Promise<void> {
+    for (; this.#isCrowded; this.#dropListeners()) await pause(this.#clock, ROOM_CHECK_MS)
+  }
+
+  get #isCrowded(): boolean {
+    return this.isFull && this.#ownBytes + this.#sharedBytes > this.bytesMax / 2
+  }
+
+  get #ownBytes(): number {
+    let bytes = 0
+    for (const share of this.#listeners.keys()) bytes += share.ownPushedBytes
+    return bytes
+  }
+
   drained(share: SendShare): void {
     this.#listeners.delete(share)
   }
@@ -88,7 +115,7 @@ export class SendBudget extends MemoryBudget {
   #dropListeners(): void {
     this.#isCheckScheduled = false
     const listeners = [...this.#listeners]
-    let own = listeners.reduce((sum, [share]) => sum + share.ownPushedBytes, 0)
+    let own = this.#ownBytes
     if (own + this.#sharedBytes <= this.bytesMax / 2) return
     let burstBytesMax = listeners.reduce((sum, [, { firstBytes }]) => sum + firstBytes, BURST_FACTOR * this.bytesMax)
     for (const [share, { drop, sinceMs, firstBytes }] of listeners.sort(([a], [b]) => b.pushedBytes - a.pushedBytes)) {
@@ -100,7 +127,7 @@ export class SendBudget extends MemoryBudget {
       burstBytesMax -= firstBytes
       this.dropped++
       share.set(0)
-      drop(`the node's send buffers are full, and this listener has left ${pushedBytes} bytes unread`)
+      drop(`the node's send buffers are full, and this client has left ${pushedBytes} bytes unread`)
     }
   }
 }

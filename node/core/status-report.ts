@@ -176,6 +176,8 @@ export class StatusReporter implements AdminSource, StatusReport {
       )
     }
     warnings.push(...this.#options.memory.warnings())
+    if (this.#options.gateway.sendBudget.isFull)
+      warnings.push('clients that do not read have filled the send buffers: see meshmq_unsent_bytes')
     for (const limit of replica.machine.redis.limitsUsedTo(0.95)) {
       warnings.push(
         `the Redis keys have reached 95% of the limit ${limit}: remove keys, or raise it with 'meshmq limit set'`,

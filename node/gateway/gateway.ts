@@ -16,6 +16,7 @@ import { Protocol } from '../../wire/model/protocol-defaults.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
 import { SendBudget } from '../base/send-budget.ts'
+import { StallWatch } from '../base/stall-watch.ts'
 import type { NodeConfig } from '../config/config.ts'
 import { logAudit } from '../logging/audit.ts'
 import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCommand } from '../machine/index.ts'
@@ -90,6 +91,7 @@ export class Gateway implements ClientEffects {
   /** Set while the stopping node waits for its clients to move away. */
   #draining: { readonly untilMs: number; readonly done: () => void } | undefined
   readonly sendBudget: SendBudget
+  readonly stallWatch: StallWatch
   readonly #endHeartbeats: () => void
   #nonces = 0
   #isFull = false
@@ -100,6 +102,7 @@ export class Gateway implements ClientEffects {
     this.#options = options
     this.#node = node
     this.sendBudget = new SendBudget(options.clock, options.config.clientBufferBytesMax)
+    this.stallWatch = new StallWatch(options.clock)
     this.#listings = new Listings({ ...options, connections: () => this.connections })
     this.#queries = new Queries(options.replica, options.bodies, this.#listings, node, options.clock, options.access)
     this.#endHeartbeats = every(options.clock, options.config.clientHeartbeatMs, () => this.#heartbeat())
@@ -267,6 +270,7 @@ export class Gateway implements ClientEffects {
    */
   async stop(): Promise<void> {
     this.#endHeartbeats()
+    this.stallWatch.stop()
     this.#listings.stop()
     this.#queries.partitions.stop()
     this.#queries.streams.keyCounts.stop()

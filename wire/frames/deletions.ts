@@ -39,6 +39,11 @@ const limits = ['ttlMs', 'deleteExpired', 'expiresMs', 'maxLength', 'maxBytes', 
 export function needsDeadline(command: ControlCommand): boolean {
   if (command.type === 'configureQueue' || command.type === 'declareGroup')
     return limits.some((name) => command.settings?.[name] !== undefined)
+  return isDeletion(command)
+}
+
+/** Leaves out the declarations, which later publishes must not overtake. */
+export function isDeletion(command: ControlCommand): boolean {
   // Nobody repeats the deletion of a subscription's private queue, so it must run however late it arrives.
   return deletions.has(command.type) && !(command.type === 'deleteQueue' && command.queue.startsWith('sub.'))
 }

@@ -52,6 +52,9 @@ const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
  * side right after its last request. A client that does so this much later no longer waits for replies.
  */
 const GIVE_UP_MS = 250
+/** The commands that run other commands. */
+const COMPOSITE = /^(EXEC|EVAL|EVALSHA|FCALL)$/
+const DELETING = /^(DEL|UNLINK|GETDEL|FLUSH(DB|ALL)|P?EXPIRE(AT)?|RENAME|[LX]TRIM|[HX]DEL|[LSZ]REM.*|XGROUP)$/
 
 export class RedisConnection implements Connection {
   readonly services: Services
@@ -79,6 +82,13 @@ export class RedisConnection implements Connection {
   #hasGivenUp = false
   /** The node's count of stalls when the connection last became idle. */
   #stallsWhenIdle: number
+  /** Whether a waiting request may delete something, and may have waited for the end of a stall (`StallWatch`). */
+  #hasOldDeletion = false
+  /** Whether an unsent reply may be that of a write. It could hold a popped element, so it must not be discarded. */
+  #owesWrites = false
+  /** Whether the latest input has arrived soon after a stall. */
+  #isAfterStall = false
+  readonly #input: Socket
   readonly #requests: RequestQueue
   /** An idle connection parses a whole chunk of input before it runs requests, so that they can share a pipeline. */
   #activity: 'idle' | 'parsing' | 'running' = 'idle'
@@ -117,6 +127,7 @@ export class RedisConnection implements Connection {
     const { host } = services
     this.services = services
     this.id = id
+    this.#input = socket
     this.#stallsWhenIdle = host.cluster.stalls
     this.#writer = new ReplyWriter(services.statistics)
     this.#requests = new RequestQueue(services)
@@ -158,6 +169,9 @@ export class RedisConnection implements Connection {
       timeoutMs: host.config.handshakeTimeoutMs,
       overflowed: (reason) => this.#drop(reason),
       onFrame: (args, bytes, deferred) => this.#onRequest(args, bytes, deferred),
+      received: () => {
+        this.#isAfterStall = host.stallWatch.isRecent
+      },
       decoded: () => this.#activity === 'parsing' && this.#guarded(() => this.#start()),
       failed: (thrown) => this.#onMalformed(thrown),
       disconnected: () => {
@@ -279,6 +293,11 @@ export class RedisConnection implements Connection {
     }
     const command = this.services.commands.get(name)
     this.details.command = command && name
+    if (this.#activity === 'idle' && this.#input.writableLength === 0) this.#owesWrites = false
+    if (command !== undefined && !command.flags?.includes('readonly')) {
+      this.#owesWrites ||= command.flags?.includes('write') || COMPOSITE.test(name)
+      if (this.#isAfterStall) this.#hasOldDeletion ||= DELETING.test(name) || COMPOSITE.test(name)
+    }
     this.#requests.push({ command, args, bytes }, deferred)
     if (this.#activity === 'idle') this.#activity = 'parsing'
     return true
@@ -382,7 +401,7 @@ export class RedisConnection implements Connection {
 
   /** Passes the requests at the front of the queue to a shared pipeline, if they may join one. */
   #share(): boolean {
-    if (!this.#requests.isSmall) return false
+    if (!this.#requests.isSmall || this.#hasOldDeletion) return false
     const [{ raw }, { first }] = [this.login, this.#requests]
     if (raw === undefined || this.queued !== undefined || first === undefined || !this.#isPlanned(first)) return false
     return this.#executor.share(raw, this.#nextPlanned(), this.#sharedListener)
@@ -396,6 +415,10 @@ export class RedisConnection implements Connection {
   async #runNext(): Promise<number> {
     const admitting = this.#requests.admit(this.queued)
     if (admitting !== undefined) await admitting
+    while (this.#hasOldDeletion) {
+      this.#hasOldDeletion = false
+      await this.services.host.stallWatch.check(this.#input)
+    }
     if (this.#isClosing) return 0
     const request = this.#requests.first!
     const { command, args } = request
@@ -572,6 +595,7 @@ export class RedisConnection implements Connection {
     const { signal } = this.#stopWriting
     if (this.#socket.isCongested) this.#socket.flush()
     if (!this.#socket.isCongested || signal.aborted) return undefined
+    if (!this.#owesWrites) this.#socket.mayDiscardUnsent(this.#dropAtOnce)
     return new Promise((resolve) => {
       const done = () => {
         signal.removeEventListener('abort', done)

@@ -16,6 +16,7 @@ import type { Access, User } from '../../auth/access.ts'
 import type { ScramHash, ScramVerifier } from '../../auth/scram.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { SendBudget } from '../../base/send-budget.ts'
+import type { StallWatch } from '../../base/stall-watch.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
 import type { AdapterAudit } from '../../logging/audit.ts'
@@ -147,6 +148,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly requestBudget: RequestBudget
   /** Bounds the memory of output that clients have not read yet. The adapters share it with the SDK's clients. */
   readonly sendBudget: SendBudget
+  /** A client from `logIn` asks it before each command that deletes. Other deletions must ask it themselves. */
+  readonly stallWatch: Pick<StallWatch, 'isRecent' | 'check'>
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
   readonly memoryLevel: () => MemoryLevel

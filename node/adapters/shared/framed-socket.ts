@@ -119,6 +119,12 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#share.pushed(bytes, drop, payload)
   }
 
+  /** Says that the client can ask again for its unsent replies. `drop` is called if the node cannot hold them. */
+  mayDiscardUnsent(drop: (reason: string) => void): void {
+    this.#countUnsent()
+    this.#share.pushed(this.#share.bytes - this.#share.pushedBytes, drop)
+  }
+
   #countUnsent(): void {
     this.#share.set(this.isConnected ? this.#unsentBytes : 0)
   }

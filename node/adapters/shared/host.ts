@@ -1,6 +1,7 @@
 /** Connects adapters to a node: creates a server and an `AdapterHost` for each adapter that the options enable. */
 import type { Socket } from 'node:net'
 import type { Client, ConnectOptions } from '../../../client/index.ts'
+import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Identity } from '../../../wire/model/trust.ts'
 import { type Access, type Credentials, FORMER_LOGIN } from '../../auth/access.ts'
@@ -98,6 +99,18 @@ function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logI
 }
 
 async function logIn(
+  node: NodeContext,
+  socket: Socket,
+  login: Login | ScramLogin | FormerLogin,
+  name: string,
+  options?: LoginOptions,
+): Promise<Client> {
+  const client = await connectWithLogin(node, socket, login, name, options)
+  RawClient.of(client).guardDeletions(() => node.stallWatch.check(socket))
+  return client
+}
+
+async function connectWithLogin(
   node: NodeContext,
   socket: Socket,
   login: Login | ScramLogin | FormerLogin,

@@ -73,6 +73,7 @@ export class PendingRequest {
         return this.#response(200, certificate, { 'content-type': 'application/x-pem-file' })
       }
       const caller = await callerOf(host, this.#request)
+      if (host.stallWatch.isRecent) await host.stallWatch.check(this.#request.socket)
       const run = (body: Buffer) => {
         caller.verify(body)
         return this.#share.acquire(COPIES * body.length)?.then(() => this.#run(caller, body)) ?? this.#run(caller, body)

@@ -6,6 +6,8 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
+import { systemClock } from '../../base/clock.ts'
+import { hasClosed } from '../../base/stall-watch.ts'
 import { columnsOf } from './columns.ts'
 import { ApiError, notAuthenticated, notFound, unavailable } from './errors.ts'
 import { readJson, sendReply } from './forward.ts'
@@ -75,7 +77,7 @@ export class ManagementApi {
     const select = columnsOf(query)
     const answer = async () => {
       // The client may have given up while its request waited.
-      if (socket.destroyed) return
+      if (method === 'GET' ? socket.destroyed : await hasClosed(systemClock, socket)) return
       if (reads !== 'node') this.#checkReady()
       if (!this.#node.access.isCurrent(user)) throw notAuthenticated()
       if (sessionRoutes !== undefined) {

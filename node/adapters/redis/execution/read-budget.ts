@@ -11,7 +11,7 @@ const MESSAGE_BYTES = 512
 
 /**
  * Reads from the replica. The size of a result is known only afterwards. So if a large one has no room, it is dropped,
- * and the returned promise resolves when the read may be repeated. Small reads never wait.
+ * and the returned promise resolves when the read may be repeated. So it is while unread replies fill the node. Small reads never wait.
  */
 export function readWithinBudget(
   { connection, isShared, reads, steps }: Planner,
@@ -20,12 +20,14 @@ export function readWithinBudget(
 ): PipelineResult | Promise<void> {
   const result = reads.run(transactions)
   const bytes = heapBytesOf(result)
-  // The margin lets a repeated read pass although its result has grown meanwhile.
-  if (bytes <= Math.max(UNCOUNTED_BYTES_MAX, 2 * connection.budget.bytes) || isShared) return result
+  if (bytes <= UNCOUNTED_BYTES_MAX || isShared) return result
   // A plan with conditions may hold the lock of a key, for which other counted requests wait.
   if (steps.some(({ conditions }) => conditions.length > 0)) return result
-  const waiting = connection.budget.acquire(bytes)
-  if (waiting !== undefined) connection.services.host.redis.pins.dropLast(session)
+  const { budget, services } = connection
+  let waiting = services.host.sendBudget.untilRoom()
+  // The margin lets a repeated read pass although its result has grown meanwhile.
+  if (waiting === undefined && bytes > 2 * budget.bytes) waiting = budget.acquire(bytes)
+  if (waiting !== undefined) services.host.redis.pins.dropLast(session)
   return waiting ?? result
 }
 
