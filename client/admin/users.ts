@@ -15,7 +15,7 @@ import {
 } from '../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
-import { FIRST_CERTIFICATE_CLAIMS, issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
+import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
@@ -100,8 +100,13 @@ export async function untilRulesApply(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  if (rules.every((rule) => trustProblem(rule, true, FIRST_CERTIFICATE_CLAIMS) === undefined)) return
-  await machineVersion.until(featureVersions.authorityClaims, "the claims 'o', 'ou' and 'ca'", timeoutMs, signal)
+  if (rules.every((rule) => trustProblem(rule, true, true) === undefined)) return
+  await machineVersion.until(
+    featureVersions.authorityClaims,
+    "the claims 'o', 'ou' and 'ca', and '&' in a value",
+    timeoutMs,
+    signal,
+  )
 }
 
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {

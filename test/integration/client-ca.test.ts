@@ -89,7 +89,7 @@ describe("a client's certificate", () => {
         email: ['ops@acme.example'],
         o: ['Acme'],
         ou: ['shop', 'payments'],
-        ca: ['clients', 'CN=clients', new X509Certificate(clients.pem).fingerprint256],
+        ca: ['clients', 'CN=clients', 'CN = clients', '/CN=clients', new X509Certificate(clients.pem).fingerprint256],
       },
       expiresAtMs: Date.parse(new X509Certificate(named.pem).validTo),
     })
@@ -108,6 +108,18 @@ describe("a client's certificate", () => {
     expect(await namesOf(ofPartner)).toContain('partners')
     for (const chain of [[ofPartner], [ofPartner, clients], [await issue('billing', { by: namesake }), namesake]])
       expect(await namesOf(...chain)).not.toContain('clients')
+  })
+
+  it('names its CA in the forms that OpenSSL prints', async () => {
+    const acme = await issue('Büro, O=Acme\\, Inc.')
+    const { identity } = await (await portWith([members], [acme]))(present(await issue('billing', { by: acme })))
+    const printed = [
+      'CN=B\\C3\\BCro, O="Acme, Inc."',
+      'CN = B\\C3\\BCro, O = "Acme, Inc."',
+      'O=Acme\\, Inc.,CN=B\\C3\\BCro',
+      '/CN=Büro/O=Acme, Inc.',
+    ]
+    expect(identity?.claims.ca).toEqual(expect.arrayContaining(printed))
   })
 
   it('may come with an intermediate CA, and expires with it', async () => {

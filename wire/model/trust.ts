@@ -31,7 +31,7 @@ export type TrustChanges = Readonly<Record<string, true | null>>
 /** The issuer of the identities in client certificates. */
 export const CERTIFICATE_ISSUER = 'certificate'
 /** The claims of a certificate before machine version 10. */
-export const FIRST_CERTIFICATE_CLAIMS = ['cn', 'dns', 'uri', 'email']
+const FIRST_CERTIFICATE_CLAIMS = ['cn', 'dns', 'uri', 'email']
 const CERTIFICATE_CLAIMS = [...FIRST_CERTIFICATE_CLAIMS, 'o', 'ou', 'ca']
 /** The claims that list OAuth scopes, separated by spaces. Entra ID uses `scp`. */
 const SCOPE_CLAIMS = ['scope', 'scp']
@@ -41,8 +41,16 @@ export function issuerNameProblem(name: string): string | undefined {
   return "the name of an issuer has 1 to 63 letters, digits, '.', '_' or '-', and begins with a letter or digit"
 }
 
-/** Returns the rule, or a text that says what is wrong with it. */
-export function parseRule(text: string, certificateClaims = CERTIFICATE_CLAIMS): TrustRule | string {
+/**
+ * An `&` begins a condition only if a claim and `=` follow, so a value may contain others, as in `ou=R&D`. A CA's subject
+ * has further `=`, but the claims of a certificate are single words.
+ */
+const CONDITION_START = /&(?=[^&]*=|&|$)/
+const CERTIFICATE_CONDITION_START = /&(?=\s*\w*\s*=|&|$)/
+
+/** Returns the rule, or a text that says what is wrong with it. With `isBefore10`, as machine version 9 does. */
+export function parseRule(text: string, isBefore10 = false): TrustRule | string {
+  const certificateClaims = isBefore10 ? FIRST_CERTIFICATE_CLAIMS : CERTIFICATE_CLAIMS
   if (text.length > limits.trustRuleCharsMax) return `a trust rule has at most ${limits.trustRuleCharsMax} characters`
   if (/[\p{Control}\p{Surrogate}]/u.test(text)) return 'a trust rule has a control character or invalid Unicode in it'
   const colon = text.indexOf(':')
@@ -54,23 +62,25 @@ export function parseRule(text: string, certificateClaims = CERTIFICATE_CLAIMS):
   const problem = issuerNameProblem(issuer)
   if (problem !== undefined) return invalid(problem)
   const conditions: TrustCondition[] = []
-  for (const part of text.slice(colon + 1).split('&')) {
+  const isCertificate = issuer === CERTIFICATE_ISSUER
+  const separator = isBefore10 ? '&' : isCertificate ? CERTIFICATE_CONDITION_START : CONDITION_START
+  for (const part of text.slice(colon + 1).split(separator)) {
     const equals = part.indexOf('=')
     if (equals < 1 || equals === part.length - 1) return invalid(`'${part}' does not have the form CLAIM=VALUE`)
     const [claim, value] = [part.slice(0, equals), part.slice(equals + 1)]
     if (claim !== claim.trim() || value !== value.trim())
       return invalid(`'${part}' has a space around a claim or value`)
-    if (issuer === CERTIFICATE_ISSUER && !certificateClaims.includes(claim)) {
+    if (isCertificate && !certificateClaims.includes(claim)) {
       return invalid(`a certificate has only the claims ${certificateClaims.join(', ')}`)
     }
-    conditions.push({ claim, value })
+    conditions.push({ claim, value: isCertificate && claim === 'dns' ? foldedHost(value) : value })
   }
   return { issuer, conditions }
 }
 
 /** Checks one entry of `TrustChanges`. */
-export function trustProblem(rule: string, change: unknown, certificateClaims?: string[]): string | undefined {
-  const parsed = parseRule(rule, certificateClaims)
+export function trustProblem(rule: string, change: unknown, isBefore10 = false): string | undefined {
+  const parsed = parseRule(rule, isBefore10)
   if (typeof parsed === 'string') return parsed
   return change === true || change === null ? undefined : `the trust rule '${rule}' must be true or null`
 }
@@ -98,7 +108,13 @@ export function claimValues({ issuer, claims }: Identity, claim: string): string
   if (needsFlag && textOf(claims.email_verified) !== 'true') return []
   const whole = claims[claim]
   if (SCOPE_CLAIMS.includes(claim) && typeof whole === 'string') return whole.split(' ')
-  return textsOf(lookUp(claims, claim)?.values ?? [])
+  const texts = textsOf(lookUp(claims, claim)?.values ?? [])
+  return issuer === CERTIFICATE_ISSUER && claim === 'dns' ? texts.map(foldedHost) : texts
+}
+
+/** DNS ignores the case of ASCII letters, and of no others. */
+function foldedHost(name: string): string {
+  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
 }
 
 /** The values at a dotted path, and the name in the outermost object that leads to them. */

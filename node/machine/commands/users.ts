@@ -22,7 +22,7 @@ import {
 import { type DeniedPatterns, permissionsText, type UserRights } from '../../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../../wire/model/permissions/validation.ts'
 import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
-import { FIRST_CERTIFICATE_CLAIMS, trustProblem } from '../../../wire/model/trust.ts'
+import { trustProblem } from '../../../wire/model/trust.ts'
 import { PROTOCOL_BYTES_PER_WORK, TRUST_CHARS_PER_WORK } from '../base/constants.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { releaseAuthor } from '../lifecycle/authors.ts'
@@ -145,10 +145,9 @@ function readChanges(state: State, fields: Fields): Changes | string {
   for (const rule of Object.keys(trust)) state.workUnits += 1 + Math.floor(rule.length / TRUST_CHARS_PER_WORK)
   const { metadata = {} } = rules.hasMetadata ? fields : {}
   if (!areUserMetadataChanges(metadata)) return 'the metadata is not a map of strings'
-  const certificateClaims = rules.hasAuthorityClaims ? undefined : FIRST_CERTIFICATE_CLAIMS
   const problem =
     firstProblem(accessKeys, accessKeyProblem) ??
-    firstProblem(trust, (rule, change) => trustProblem(rule, change, certificateClaims)) ??
+    firstProblem(trust, (rule, change) => trustProblem(rule, change, !rules.hasAuthorityClaims)) ??
     firstProblem(rights, (name, value) => permissionProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(denied, (name, value) => deniedProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(quotas, (name, value) => quotaProblem(name, value, rules.countsUsage ? QUOTAS : FIRST_QUOTAS))

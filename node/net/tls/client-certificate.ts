@@ -45,7 +45,19 @@ function valuesOf(attribute: string | readonly string[] | undefined): string[] {
  */
 function namesOfCa(ca: X509Certificate): string[] {
   const uris = parseAltNames(ca.subjectAltName ?? '')('URI')
-  return [...valuesOf(ca.toLegacyObject().subject?.CN), subjectOf(ca), ...uris, ca.fingerprint256]
+  return [...valuesOf(ca.toLegacyObject().subject?.CN), ...spellingsOf(ca), ...uris, ca.fingerprint256]
+}
+
+/** The subject as OpenSSL prints it: since 3.2, before that, with `-nameopt RFC2253`, and as `-subj` takes it. */
+function spellingsOf(ca: X509Certificate): Set<string> {
+  // Node escapes the values as RFC 2253 does, except for the characters outside ASCII.
+  const parts = (ca.subject ?? '').split('\n')
+  const plain = parts.map((part) => part.replace(/\\([,+<>;])/g, '$1'))
+  const quoted = plain.map((part, i) => (part === parts[i] ? part : part.replace(/=(.*)/, '="$1"')))
+  const spaced = quoted.map((part) => part.replace('=', ' = '))
+  const printed = [quoted.join(', '), spaced.join(', '), parts.toReversed().join(',')]
+  const inAscii = (text: string) => text.replace(/\P{ASCII}+/gu, (each) => encodeURI(each).replaceAll('%', '\\'))
+  return new Set([subjectOf(ca), ...printed, ...printed.map(inAscii), `/${plain.join('/')}`])
 }
 
 /** For logs and listings. The subject may be empty, or the same for many clients. URIs lead, as the text is truncated. */

@@ -64,6 +64,16 @@ it("A certificate's email needs no email_verified", () => {
   expect(matchesRule('certificate:email=a@b', { issuer: 'certificate', claims: { email: ['a@b'] } })).toBe(true)
 })
 
+it("A value may contain '&' from machine version 10 on, and a DNS name has no case", () => {
+  const claims = { ou: ['R&D'], ca: ['OU=R&D, CN=a'], dns: ['Shop.example'] }
+  const rule = 'certificate:ou=R&D&ca=OU=R&D, CN=a&dns=shop.EXAMPLE'
+  expect(matchesRule(rule, { issuer: 'certificate', claims })).toBe(true)
+  expect(matchesRule('corp:ou=R&D&dns=Shop.example', { issuer: 'corp', claims })).toBe(true)
+  expect(matchesRule('corp:dns=shop.example', { issuer: 'corp', claims })).toBe(false)
+  expect(parseRule('corp:ou=R&D', true)).toContain("'D' does not have the form")
+  expect(parseRule('certificate:cn=a&org=b')).toContain('only the claims')
+})
+
 const textOf = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), minLength: 1, maxLength: 12 })
 
 it('A rule parses into the parts that it was made of, and matches only an identity that has them all', () => {
