@@ -62,6 +62,7 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   describeKey: ['see'],
   scanKeys: ['see'],
   whyUnusable: ['see'],
+  isForeignKey: ['see'],
   poppable: ['read'],
   nextPopped: ['read'],
   feedsOthers: ['see'],
@@ -214,6 +215,7 @@ export function sessionViewOf({ gateway, replica, members }: NodeCore, id: numbe
       return { names: names.filter((name) => allows('scanKeys', name)), cursor }
     },
     whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),
+    isForeignKey: lookup('isForeignKey', (name) => machine.redis.isForeignKey(name)),
     nextPopped: lookup('nextPopped', (name, end: ListEnd) => machine.redis.nextPopped(name, end)),
     feedsOthers: lookup('feedsOthers', (name) => machine.redis.feedsOthers(name)),
     poppable: lookup('poppable', (name, type?: 'list' | 'zset') => machine.redis.poppable(name, type)),

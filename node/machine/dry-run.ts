@@ -10,7 +10,7 @@ import { isRemoval } from '../../wire/frames/control.ts'
 import { streamDenial } from '../../wire/model/permissions/decisions.ts'
 import { prefixOf } from '../../wire/model/virtual-host.ts'
 import { settingText } from './base/setting-text.ts'
-import { clientOf, forwardingOf, inUseText, type Source, sourcesOf, sourceText } from './commands/deletion/in-use.ts'
+import { clientOf, inUseText, sourceText } from './commands/deletion/in-use.ts'
 import { strictQueueRejection, strictStreamRejection } from './commands/deletion/strict-deletion.ts'
 import { applyIfAllowed } from './commands/permissions.ts'
 import { invalid, precondition } from './commands/result.ts'
@@ -18,6 +18,7 @@ import { commandOf } from './commands/table.ts'
 import { DefinitionsCopy } from './definitions-copy.ts'
 import { type Fields, readFields } from './entry/msgpack-reader.ts'
 import { may } from './routing/authorize.ts'
+import { forwardingOf, type Source, SourceIndex, sourcesOf, type Target } from './routing/sources.ts'
 import { ApplyContext } from './state/apply-context.ts'
 import type { Rejection } from './state/outcomes.ts'
 import { Queue, Session, type State, type Stream } from './state/state.ts'
@@ -35,8 +36,10 @@ export class DryRun {
   /** The names of the pruned streams, by their ids in the live state. */
   readonly prunedStreams = new Map<number, string>()
 
-  /** The live queues that have a route for their dead letters. The first pruned object fills the list. */
-  #forwarding: Queue[] | undefined
+  /** The live queues by where their dead letters go. The first pruned object builds it. */
+  #liveIndex: SourceIndex | undefined
+  /** Likewise for the sources in the copy, whose routes the commands may have changed. */
+  #copyIndex: SourceIndex | undefined
   #commandBytes = 0
 
   private constructor(live: State, own: Session) {
@@ -73,14 +76,16 @@ export class DryRun {
     if (fields === undefined || !row?.dryRun) return invalid('no such command in a dry run')
     yield* this.#definitions.include(this.#searchedBy(fields))
     if (!isRemoval(fields.type as string)) this.#commandBytes += command.length
-    this.#recordSources(fields)
+    if (!isDeletion(fields)) this.#copyIndex = undefined
+    else if ((fields.strict ?? fields.ifUnused) === true) yield* this.#recordSources(fields)
     const result = applyIfAllowed(row, context, this.#session, fields)
     if (result === undefined || !('code' in result)) return this.#useRejection(fields)
     return result.code === 'NotFound' && isRemoval(fields.type as string) ? undefined : result
   }
 
   /** The live objects that the command does not name, but finds by a search. The copy must have them for that. */
-  #searchedBy({ type, queue, stream, exchange, virtualHost, strict, ifUnused }: Fields): (Queue | Stream)[] {
+  #searchedBy(fields: Fields): (Queue | Stream)[] {
+    const { type, virtualHost } = fields
     const live = this.#live
     if (type === 'overrideSettings') {
       const groups = [...live.groups.values()].map((group) => group.queue)
@@ -95,15 +100,10 @@ export class DryRun {
           (each instanceof Queue && settingText(each.settings.deadLetter).includes(start)),
       )
     }
-    if (type !== 'deleteQueue' && type !== 'deleteStream' && type !== 'deleteExchange') return []
-    const table = type === 'deleteExchange' ? live.exchanges : type === 'deleteQueue' ? live.queues : live.streams
-    const target = table.get((queue ?? stream ?? exchange) as string)
+    const target = isDeletion(fields) ? targetOf(live, fields) : undefined
     if (target === undefined) return []
     const deleted = [target, ...('groups' in target ? [...target.groups].map((group) => group.queue) : [])]
-    const named = deleted.flatMap(({ name }) => [...(live.deadLetterSources.get(name) ?? [])])
-    if ((strict ?? ifUnused) !== true) return named
-    this.#forwarding ??= [...live.queues.values()].filter((each) => forwardingOf(live, each))
-    return [...named, ...(sourcesOf(live, target, { workUnits: 0 }, this.#forwarding) as Queue[])]
+    return deleted.flatMap(({ name }) => [...(live.deadLetterSources.get(name) ?? [])])
   }
 
   /** The copy has neither messages nor consumers, so a strict deletion is also checked against the live state. */
@@ -118,13 +118,19 @@ export class DryRun {
     return rejection ?? (use === undefined ? undefined : precondition(inUseText(target, use)))
   }
 
-  #recordSources({ type, strict, ifUnused, queue, stream, exchange }: Fields): void {
-    const copy = this.#copy
-    const table = type === 'deleteExchange' ? copy.exchanges : type === 'deleteQueue' ? copy.queues : copy.streams
-    const target = (strict ?? ifUnused) === true ? table.get((queue ?? stream ?? exchange) as string) : undefined
-    for (const source of target === undefined ? [] : sourcesOf(copy, target, copy)) {
+  *#recordSources(fields: Fields): Generator<undefined> {
+    const [live, copy] = [this.#live, this.#copy]
+    const [present, target] = [targetOf(live, fields), targetOf(copy, fields)]
+    if (target === undefined) return
+    this.#liveIndex ??= yield* SourceIndex.of(live, [...live.queues.values()])
+    this.#copyIndex ??= yield* SourceIndex.of(copy, [...copy.queues.values(), ...copy.exchanges])
+    const ofLive = (present === undefined ? [] : this.#liveIndex.candidatesFor(present)) as Queue[]
+    yield* this.#definitions.include(ofLive)
+    const copied = ofLive.flatMap(({ name }) => copy.queues.get(name) ?? [])
+    const candidates = new Set([...copied, ...this.#copyIndex.candidatesFor(target)])
+    for (const source of sourcesOf(copy, target, copy, [...candidates])) {
       const route = settingText(forwardingOf(copy, source))
-      this.#sources.set(source, { route, problem: inUseText(target!, sourceText(source)) })
+      this.#sources.set(source, { route, problem: inUseText(target, sourceText(source)) })
     }
   }
 
@@ -137,4 +143,16 @@ export class DryRun {
     }
     return undefined
   }
+}
+
+function isDeletion({ type }: Fields): boolean {
+  return type === 'deleteQueue' || type === 'deleteStream' || type === 'deleteExchange'
+}
+
+function targetOf(
+  { exchanges, queues, streams }: State,
+  { type, queue, stream, exchange }: Fields,
+): Target | undefined {
+  const table = type === 'deleteExchange' ? exchanges : type === 'deleteQueue' ? queues : streams
+  return table.get((queue ?? stream ?? exchange) as string)
 }

@@ -107,3 +107,22 @@ it('A change or a pruning among many queues and streams copies as much as one am
   }
   expect(bytesAmong(300)).toBe(bytesAmong(3))
 })
+
+it('A prune looks at the other queues once, and still finds those that lead to a pruned one', () => {
+  const world = new World()
+  world.machine.raise(MACHINE_VERSION)
+  const client = world.open()
+  const pruned = Array.from({ length: 30 }, (_, i) => `old.${i}`)
+  for (const name of [...pruned, 'dead']) client.queue(name, name)
+  client.control({ type: 'configureQueue', queue: 'kept', settings: { deadLetter: { topic: 'dead' } } })
+  let reads = 0
+  world.machine.inspect(({ queues }) => {
+    const { settings } = queues.get('kept')!
+    Object.defineProperty(queues.get('kept'), 'settings', { get: () => ++reads && settings })
+  })
+  const { run, apply } = dryRunOf(world, client)
+  for (const name of pruned) expect(apply({ type: 'deleteQueue', queue: name, strict: true })).toBeUndefined()
+  expect([reads < pruned.length, run.danglingRoute()]).toEqual([true, undefined])
+  apply({ type: 'deleteQueue', queue: 'dead', strict: true })
+  expect(run.danglingRoute()).toContain("the dead letters of the queue 'kept'")
+})

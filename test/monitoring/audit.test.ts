@@ -108,7 +108,9 @@ const publishes: Row[] = [
 async function useByAll(s: Scene, setUp: SetUp): Promise<void> {
   if (setUp === 'stream') {
     await (await s.amqp()).assertQueue(s.name, { arguments: { 'x-queue-type': 'stream' } })
-    await (await s.kafka()).call('Metadata', { topics: [{ name: s.name }], allowAutoTopicCreation: true })
+    await (await s.kafka()).call('IncrementalAlterConfigs', {
+      resources: [{ resourceType: 2, resourceName: s.name, configs: [{ name: 'segment.ms', value: '1000' }] }],
+    })
   } else if (setUp === 'queue') {
     await (await s.amqp()).assertQueue(s.name)
     await s.sqs().sendMessage({ QueueUrl: s.QueueUrl, MessageBody: 'job' })

@@ -119,7 +119,9 @@ const removals: Record<string, Call> = {
   DeleteRecords: async ({ kafka, name }) => {
     const client = await kafka()
     // Kafka trims only what it has used.
-    await client.call('Metadata', { topics: [{ name }], allowAutoTopicCreation: true })
+    await client.call('IncrementalAlterConfigs', {
+      resources: [{ resourceType: 2, resourceName: name, configs: [{ name: 'segment.ms', value: '1000' }] }],
+    })
     await client.call('DeleteRecords', { topics: [{ name, partitions: [{ offset: 1 }] }] })
   },
 }

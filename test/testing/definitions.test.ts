@@ -244,6 +244,14 @@ describe('pruning', () => {
     )
   })
 
+  it('names amqpOnly as the cause if a policy begins to match more', async () => {
+    const policy = { virtualHost: 'shop', policy: 'cap', pattern: '', definition: { 'max-length': 9 } }
+    const file = { virtualHosts: ['shop'], queues: [{ queue: 'shop.q' }] }
+    await admin.importDefinitions({ ...file, policies: [policy] })
+    const importing = admin.importDefinitions({ ...file, policies: [{ ...policy, amqpOnly: false }] }, { prune })
+    await expect(importing).rejects.toThrow(/whose amqpOnly becomes false.*; remove "amqpOnly": false from the file/)
+  })
+
   it('is refused for a protected queue, and removes no protected pattern', async () => {
     await admin.importDefinitions({ queues: [{ queue: 'shop.kept' }], protected: ['shop.#'] })
     await expectRefusal({}, "'shop.#'")

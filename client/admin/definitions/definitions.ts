@@ -83,6 +83,8 @@ export interface Definitions {
     readonly compacted?: boolean
     /** The configs that Kafka's clients have set, as JSON. */
     readonly config?: string
+    /** The protocol whose clients have created the stream, and may delete it. It applies only if the import creates it. */
+    readonly protocol?: 'kafka' | 'redis'
   }[]
   /** The AMQP exchanges. Each needs a `kind`. */
   readonly exchanges?: readonly (Partial<ExchangeSettings> & {
@@ -237,7 +239,10 @@ export async function readCluster({ requests }: Session, signal: AbortSignal | u
     after = part.after
   }
   const { virtualHosts, virtualHostMetadata, policies, limits, exchanges = [], settings = [], users = [] } = first ?? {}
-  const streams = first?.streams?.map((each) => ({ ...each, retention: retentionOf(each) }))
+  const streams = first?.streams?.map((each) => {
+    const protocol = STREAM_PROTOCOLS.find((name) => name === defaults.get(each.stream)?.protocol)
+    return { ...each, retention: retentionOf(each), ...(protocol && { protocol }) }
+  })
   const definitions = {
     ...(limits && { limits }),
     ...(first?.residentPrefixes && { residentPrefixes: first.residentPrefixes }),
@@ -254,6 +259,9 @@ export async function readCluster({ requests }: Session, signal: AbortSignal | u
   }
   return { definitions, lists, defaults, orphaned, forbidden }
 }
+
+/** AMQP's streams are known by their `amqp`. */
+export const STREAM_PROTOCOLS = ['kafka', 'redis'] as const
 
 export function withoutCredentials({ definitions, lists }: ClusterDefinitions): Definitions {
   const { queues = [], streams, users = [] } = definitions
@@ -284,11 +292,14 @@ function withSortedSettings<Row extends { readonly settings: object }>(row: Row)
 
 /** Throws MeshError Validation. */
 export function streamCommandOf(definition: NonNullable<Definitions['streams']>[number]): ControlCommand {
-  const { stream, bindings: bind, boundTo, amqp, compacted, config, ...settings } = definition
+  const { stream, bindings: bind, boundTo, amqp, compacted, config, ...rest } = definition
+  // Exports before 0.8.0 name no protocol, but only Kafka's clients set `config`.
+  const { protocol = config ? 'kafka' : undefined, ...settings } = rest
   return {
     ...declarationOf(stream, { ...settings, bind, keys: settings.keys ?? settings.maxKeys !== undefined }),
     ...(compacted && { compacted }),
     ...(config !== undefined && { config }),
     ...(amqp && { amqp }),
+    ...(protocol && { defaults: { protocol, names: [] } }),
   }
 }

@@ -13,7 +13,7 @@ import { amqpDefaultsOf, type DefaultName, Protocol } from '../../../wire/model/
 import type { ClusterDefinitions, DefinitionChange, DefinitionKind, Definitions, FieldChange } from './definitions.ts'
 import { type Fields, isSame, keyOf, type Row, rowsOf } from './rows.ts'
 import { type Importer, spareLogin } from './spared-login.ts'
-import { specificityOf, uncoveredLimits } from './uncovered-limits.ts'
+import { adviceFor, specificityOf, uncoveredLimits } from './uncovered-limits.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
 
@@ -134,10 +134,9 @@ class Planner {
     // Pruning never deletes a message, and so must not put a limit into effect that nobody has seen in the plan.
     const uncovered = uncoveredLimits(this.#before, this.#after)
     const isRefused = this.#prune.length > 0 && uncovered.length > 0
-    const advice = 'change these limits in the file, or first remove the override or policy that hides them'
     return {
       changes: this.#changes,
-      problems: [...this.#problems, ...(isRefused ? [...uncovered, advice] : [])],
+      problems: [...this.#problems, ...(isRefused ? [...uncovered, adviceFor(uncovered)] : [])],
       warnings: [...this.#warnings, ...uncovered],
       definitions: Object.fromEntries(sections),
       removed: this.#removed,

@@ -57,7 +57,7 @@ export function* rowsOf(definitions: Definitions, context: readonly Definitions[
     if (!builtIn.has(name)) yield { kind: 'exchange', name, item, fields, removal }
   }
   for (const item of streams) {
-    const { stream: name, retention, bindings, boundTo, ...rest } = item
+    const { stream: name, retention, bindings, boundTo, protocol, ...rest } = item
     const fields = defined({
       ...rest,
       retention: retention === 'latest' ? retention : null,

@@ -32,7 +32,7 @@ import { closestName } from '../../../wire/suggest.ts'
 import { defined } from '../../base/options.ts'
 import { checkSetting } from '../../queue/setting-checks.ts'
 import { checkVirtualHost } from '../virtual-hosts.ts'
-import { type Definitions, streamCommandOf } from './definitions.ts'
+import { type Definitions, STREAM_PROTOCOLS, streamCommandOf } from './definitions.ts'
 
 const typeNames = {
   string: 'a string',
@@ -128,6 +128,7 @@ const stream = {
   boundTo,
   amqp: settingSchema('amqp'),
   config: string,
+  protocol: oneOf(STREAM_PROTOCOLS),
 }
 
 const exchange = {

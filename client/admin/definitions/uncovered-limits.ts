@@ -46,6 +46,16 @@ interface Layers {
   readonly policies: readonly Row[]
 }
 
+/** The policies in an export of 0.7.0 have `amqpOnly: false`, which nobody has chosen. */
+const WIDENED = ', whose amqpOnly becomes false'
+
+/** Says how to import although `uncoveredLimits` has returned these warnings. */
+export function adviceFor(warnings: readonly string[]): string {
+  return warnings.every((each) => each.includes(WIDENED))
+    ? `remove "amqpOnly": false from the file, or first set the policy with --all-protocols`
+    : 'change these limits in the file, or first remove the override or policy that hides them'
+}
+
 /** Returns a warning for each unchanged value that takes effect, and is stricter than the one before. */
 export function uncoveredLimits(before: ReadonlyMap<string, Row>, after: ReadonlyMap<string, Row>): string[] {
   const isLayer = ({ kind }: Row) => kind === 'override' || kind === 'policy'
@@ -63,7 +73,8 @@ export function uncoveredLimits(before: ReadonlyMap<string, Row>, after: Readonl
       // The plan itself shows a value that the import sets.
       const setter = before.get(keyOf(is.row))
       if (setter === undefined || !isSame(valueIn(setter, limit), is.value)) continue
-      const source = is.row === row ? 'as declared' : `from the ${is.row.kind} '${is.row.name}'`
+      const cause = setter.fields.amqpOnly && !is.row.fields.amqpOnly ? WIDENED : ''
+      const source = is.row === row ? 'as declared' : `from the ${is.row.kind} '${is.row.name}'${cause}`
       const text = `${field} ${JSON.stringify(is.value)}, ${source}, takes effect and may remove messages of the ${row.kind}`
       if (!affected.get(text)?.push(row.name)) affected.set(text, [row.name])
     }

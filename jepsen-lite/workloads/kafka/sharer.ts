@@ -81,6 +81,8 @@ export class Sharer {
       const [entryId, fields] = entries[Math.floor(share * entries.length)] ?? []
       if (entryId === undefined) return
       const [, id] = rowOf({ offset: -1, key: null, value: fields!.find((each) => each.startsWith('{')) ?? null })
+      // XDEL reaches only a stream that Redis has used, and a group counts as that.
+      await redis.multi().xgroup('CREATE', TOPIC, 'deleter', '$').xgroup('DESTROY', TOPIC, 'deleter').exec()
       await this.#emit('deleting', id)
       await redis.xdel(TOPIC, entryId)
     })

@@ -161,6 +161,8 @@ export interface SessionView {
    * If the name belongs to a queue or stream that Redis cannot use, returns a description of it for an error message.
    */
   whyUnusable(name: string): string | undefined
+  /** Whether Redis sees another protocol's queue or stream under this name. */
+  isForeignKey(name: string): boolean | undefined
   /** How many elements could be popped from the list now. */
   poppable(name: string, type?: 'list' | 'zset'): number | undefined
   /**

@@ -157,6 +157,13 @@ export class Backlog extends ReadyMessages {
     return this.#unrouted
   }
 
+  /** The destinations that the messages which were published with a delay have stored, in no fixed order. */
+  pendingDestinations(): ReadonlySet<string | undefined> {
+    const destinations = new Set<string | undefined>()
+    for (const { range } of this.#pending.rows()) destinations.add(range.metadata?.sent)
+    return destinations
+  }
+
   get firstPossiblePoison(): MessageRange | undefined {
     return this.#possiblePoison.first
   }

@@ -114,6 +114,20 @@ export function mergeOnUse(context: ApplyContext, session: Session, queue: Queue
 }
 
 /**
+ * Ends AMQP's auto-delete and `x-expires` of a queue that the SDK declares too, without `durable`. Neither would apply if
+ * the SDK had come first. `keepsExpiry` is true if the declaration sets `expiresMs` itself.
+ */
+export function outlastAmqpClients(context: ApplyContext, session: Session, queue: Queue, keepsExpiry = false): void {
+  const { expiresMs, ...others } = queue.settings
+  if (!others.amqp || queue.owner !== undefined || !keepsForSdk(context.state, session.protocol)) return
+  queue.durable = true
+  if (keepsExpiry || expiresMs === undefined || expiresMs !== others.amqp['x-expires']) return
+  countProtocolWork(context.state, others.protocol)
+  changeSettings(context.state, queue, others)
+  applySettings(context, queue)
+}
+
+/**
  * Merges the retention `wanted` into a stream's retention, when a second protocol declares the stream. `defaults` lists
  * the limits in `wanted` that are only that protocol's defaults. If users chose both values of a limit, the stream
  * keeps its value, or takes the higher value with `mayExtend`.

@@ -38,6 +38,7 @@ import {
 import { endDeniedReads } from '../lifecycle/revocation.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
+import { awaitsDelayed } from '../routing/delayed-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -51,6 +52,7 @@ import {
   markChosen,
   mergeOnUse,
   mergeQueueDefaults,
+  outlastAmqpClients,
   readDefaults,
   recordDefaults,
 } from './defaults.ts'
@@ -100,6 +102,7 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
     return undefined
   }
   if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
+  if (fields.durable === undefined && !exclusive) outlastAmqpClients(context, session, existing)
   if (existing.durable === durable && existing.owner === owner) {
     mergeQueueDefaults(context, existing, Protocol.sdk)
     existing.isTransient = false
@@ -185,6 +188,8 @@ export function configureQueue(
       Object.keys(changes).filter((each) => !isRepeated(each)),
     )
   }
+  if (durable === undefined && ifProtocol === undefined && !('amqp' in changes))
+    outlastAmqpClients(context, session, queue, 'expiresMs' in changes)
   releaseDeadLetterQueue(state, before)
   if (typeof changes.deadLetter === 'string') mergeOnUse(context, session, state.queues.get(changes.deadLetter))
   if (state.rules.appliesSettingsByMatch) {
@@ -294,8 +299,8 @@ export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmp
 function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
   const { ready, consumers } = countsWithUnread(state, queue)
   const waiting = ready + queue.backlog.blocked + (state.rules.countsDelayedAsContent ? queue.backlog.delayed : 0)
-  const use =
-    ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && waiting > 0 ? 'messages' : undefined
+  const hasMessages = ifEmpty === true && (waiting > 0 || awaitsDelayed(state, queue, state))
+  const use = ifUnused === true && consumers > 0 ? 'consumers' : hasMessages ? 'messages' : undefined
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
 }
 

@@ -25,6 +25,7 @@ import { BACKFILL_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
 import { REFILLED_LENGTH_MAX } from '../base/memory-alarm.ts'
 import { enqueueTransferred } from '../flows/returns.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import { destinationAfterDelay } from '../routing/delayed-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { MessageWork } from '../state/message-work.ts'
 import { reordered } from '../state/priorities.ts'
@@ -32,6 +33,7 @@ import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
 import { hasIndexCapacity } from './detached.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
+import { postpone } from './enqueue.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { moveJobs } from './job-tracking.ts'
 import { capacityOf } from './overflow.ts'
@@ -235,7 +237,10 @@ export function transfer(
   const metadata = moved && reordered(state, queue, target, moved)
   moveJobs(state, queue, range, target)
   const arriving = { index, position, count, attempts: 0, ...orderKey, metadata }
-  enqueueTransferred(context, target, arriving, source)
+  // The timer of a delay queue routes the message again, by its exchange.
+  if (!isMove && !metadata?.isDead && destinationAfterDelay(state, target, metadata?.sent) !== undefined)
+    postpone(state, target, arriving, 0, undefined)
+  else enqueueTransferred(context, target, arriving, source)
 }
 
 function movedMetadata(

@@ -7,15 +7,16 @@
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { destinedExchange } from '../../../wire/model/destination.ts'
-import { DELAY_QUEUE, isDelayQueue } from '../../../wire/model/names.ts'
+import { DELAY_QUEUE } from '../../../wire/model/names.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import { freshMetadata } from '../backlog/message-metadata.ts'
 import { type MessageRange, withMetadata } from '../backlog/order-key.ts'
 import { makeDeadLetters } from '../delivery/dead-letters.ts'
 import { enqueue, enqueueDelayed } from '../delivery/enqueue.ts'
 import { SENT_CHARS_MAX, storedDestinationOf } from '../routing/dead-letters.ts'
-import { isDefaultExchange, routeExchange } from '../routing/exchanges.ts'
-import { isStored } from '../routing/streams.ts'
+import { destinationAfterDelay } from '../routing/delayed-messages.ts'
+import { routeExchange } from '../routing/exchanges.ts'
+import { isStored, withBoundStreams } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
@@ -60,24 +61,23 @@ export function delayedRoute(
 
 /**
  * Ends the delay of messages: routes those of a delayed exchange, and enqueues all others in their queue. Returns the
- * cost of routing. As with any AMQP publish, a message that reaches no queue is discarded. If its exchange is gone, it
- * becomes a dead letter: a publish would have been refused, but this one is confirmed.
+ * cost of routing. A message that reaches nothing becomes a dead letter, since its publisher can no longer be told.
  */
 export function endDelay(context: ApplyContext, queue: Queue, range: MessageRange): number {
   const { state } = context
-  const sent = isDelayQueue(queue.name) && state.rules.routesAfterDelay ? range.metadata?.sent : undefined
-  const target = sent === undefined ? undefined : destinedExchange(sent)
-  if (target === undefined || target.keys.length !== 1 || !mayBeDelayed(state, target.exchange)) {
+  const target = destinationAfterDelay(state, queue, range.metadata?.sent)
+  if (target === undefined) {
     enqueueDelayed(context, queue, range)
     return 0
   }
   const route = routeExchange(state, target.exchange, target.keys, target.headers ?? NO_HEADERS)
   const { index, position, count } = range
   const fresh = withEstimatedSize(queue, freshMetadata(range.metadata))!
-  if ('code' in route) {
+  const cost = 1 + (route.cost ?? 0)
+  if ('code' in route || !isStored(route.reachesTopics ? withBoundStreams(state, route, target.keys) : route)) {
     state.totals.dropped += count
     makeDeadLetters(context, queue, withMetadata(range, fresh), 'failed', undefined)
-    return 1
+    return cost
   }
   const { queues } = route
   for (const to of queues) {
@@ -88,10 +88,5 @@ export function endDelay(context: ApplyContext, queue: Queue, range: MessageRang
   }
   if (queues.length > 0) state.totals.joined += count * (queues.length - 1)
   else state.totals.dropped += count
-  return 1 + (route.cost ?? 0)
-}
-
-/** The delay queue may also have ordinary messages. An exchange that is gone may have been a delayed one. */
-function mayBeDelayed(state: State, exchange: string): boolean {
-  return !isDefaultExchange(state, exchange) && state.exchanges.get(exchange)?.delayed !== false
+  return cost
 }

@@ -9,7 +9,6 @@ import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { watchExpiry } from '../delivery/dispatch.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
-import { queuesReachedByDeadLetters } from '../routing/dead-letter-reach.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 
@@ -21,11 +20,10 @@ export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNe
   if (outageMs > 0) {
     downtime.keysMs += outageMs
     for (const stream of state.streams.values()) passKeys(state, stream, outageMs)
-    const withDeadLetters = queuesReachedByDeadLetters(state)
     for (const queue of state.queues.values()) {
       passKey(state, queue, outageMs)
       // Whoever restores a backup wants its messages back, however old it is.
-      if (!downtime.isRestored && !withDeadLetters.has(queue)) passMessages(state, queue, outageMs)
+      if (!downtime.isRestored) passMessages(state, queue, outageMs)
     }
     state.workUnits += state.queues.size + state.streams.size
   }
@@ -48,11 +46,16 @@ function passKey({ timers, timeMs }: State, { asKey }: Queue | Stream, outageMs:
   if (asKey !== undefined) timers.setNoLater(asKey.expiry, Math.max(timeMs, asKey.expiry.atMs - outageMs))
 }
 
+/**
+ * A dead letter has no TTL of its own, except in the default dead-letter queue. A queue's TTL has one clock for all its
+ * messages, which expire in their order, so the oldest one decides whether it pauses.
+ */
 function passMessages(state: State, queue: Queue, outageMs: number): void {
-  const { name, deadLetterOf, settings, backlog } = queue
-  if (name === DEAD_LETTERS || deadLetterOf > 0 || state.overrides.namesDeadLetterQueue(name)) return
+  const { name, settings, backlog } = queue
+  if (name === DEAD_LETTERS) return
   backlog.ownDowntimeMs += outageMs
+  const holdsDeadLetters = (backlog.oldest?.metadata?.deaths.length ?? 0) > 0
   // The TTL of an SQS queue is its retention period.
-  if (settings.protocol?.name !== Protocol.sqs) backlog.queueDowntimeMs += outageMs
+  if (!holdsDeadLetters && settings.protocol?.name !== Protocol.sqs) backlog.queueDowntimeMs += outageMs
   watchExpiry(state, queue)
 }

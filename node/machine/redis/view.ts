@@ -37,7 +37,7 @@ import { residentGroupAt } from './resident/groups.ts'
 import { type KeyCount, type KeyPage, keyCounts, scanKeys } from './resident/key-scan.ts'
 import type { DigestAt } from './resident/script-digest.ts'
 import { residentOf } from './resident/state.ts'
-import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
+import { isSpared, keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
 import { groupsOf } from './state/redis.ts'
 import { changeNothing, readTransactions } from './transactions.ts'
 
@@ -123,6 +123,11 @@ export class RedisView {
 
   describe(name: string): KeyDescription {
     return describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
+  }
+
+  /** Whether Redis sees another protocol's queue or stream under this name. */
+  isForeignKey(name: string): boolean {
+    return isSpared(this.#state, name) && this.describe(name).kind !== 'none'
   }
 
   /**

@@ -6,7 +6,7 @@ import { readPage } from '../../../dashboard/streams/record-page.ts'
 import { GZIP } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
-import { REDIS_PORT, redisAt } from '../redis/cluster.ts'
+import { REDIS_PORT, redisAt, useAsKey } from '../redis/cluster.ts'
 import { newName, useCluster, wireClientOf } from './cluster.ts'
 
 const mesh = useCluster(1, { ...REDIS_PORT, amqp: { listen: '127.0.0.1:0' } })
@@ -137,6 +137,7 @@ async function formerlyCompacted() {
 it('Redis reads, counts, deletes and trims only the remaining records of a topic that has lost compaction', async () => {
   const { topic, kept } = await formerlyCompacted()
   const redis = redisAt(mesh())
+  await useAsKey(redis, topic)
   expect(await redis.xtrim(topic, 'MAXLEN', 1_900)).toBe(kept.length - 1_900)
   const entries = await redis.xrange(topic, '-', '+')
   const ids = entries.map(([id]) => id)

@@ -26,7 +26,7 @@ import { eventually } from '../../support/eventually.ts'
 import { realDiskFolder } from '../../support/place.ts'
 import { fc, runs } from '../../support/property.ts'
 import { Random } from '../../support/random.ts'
-import { REDIS_PORT, redisAt } from '../redis/cluster.ts'
+import { REDIS_PORT, redisAt, useAsKey } from '../redis/cluster.ts'
 import { connected, KAFKA, kafkaJsOf, newName, useCluster, wireClientOf } from './cluster.ts'
 import { COMPRESSORS } from './compressors.ts'
 import { producerOf } from './producer.ts'
@@ -107,6 +107,7 @@ describe.each(['the tail', 'a segment'])('in %s', (place) => {
     expect(await fetched(0)).toEqual([[1, 1, 1, 1], upTo(40)])
     expect(await fetched(15)).toEqual([[0, 1, 1], upTo(40, 15)])
     const redis = redisAt(mesh())
+    await useAsKey(redis, topic)
     await redis.xdel(topic, (await redis.xrange(topic, '-', '+'))[25]![0])
     await kafka.call('DeleteRecords', { topics: [{ name: topic, partitions: [{ partitionIndex: 0, offset: 3 }] }] })
     expect(await fetched(3)).toEqual([[0, 1, 0, 1], upTo(40, 3).filter((offset) => offset !== 25)])
@@ -404,10 +405,12 @@ it('all readers get the same from stored batches as from converted ones, whateve
       ],
       async () => {
         const entries = await redis.xrange(topic, '-', '+')
+        await useAsKey(redis, topic)
         return entries.length > 0 && (await redis.xdel(topic, random.pick(entries)[0]))
       },
       async () => redis.xadd(topic, '*', 'field', 'value').then(() => 'added'),
-      async () => random.chance(0.3) && redis.xtrim(topic, 'MAXLEN', random.below(60)),
+      async () =>
+        random.chance(0.3) && useAsKey(redis, topic).then(() => redis.xtrim(topic, 'MAXLEN', random.below(60))),
       async () => {
         const partitions = [{ partitionIndex: 0, offset: await drawOffset() }]
         return (

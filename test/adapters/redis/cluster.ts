@@ -34,6 +34,12 @@ export function redisAt(mesh: LoopbackMesh, id = 'n1', options: RedisOptions = {
   return redis
 }
 
+/** Lets XTRIM and XDEL reach a stream that another protocol has created. */
+export async function useAsKey(redis: Redis, stream: string): Promise<void> {
+  await redis.xgroup('CREATE', stream, 'first-use', '$')
+  await redis.xgroup('DESTROY', stream, 'first-use')
+}
+
 /** The text of the error with which the call fails. */
 export function errorOf(call: Promise<unknown>): Promise<string> {
   return call.then(

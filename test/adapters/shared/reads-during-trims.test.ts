@@ -73,7 +73,8 @@ it.each<[string, unknown, Read]>([
   await stream.declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })
   // Kafka trims only what it has used.
   const kafka = await wireClientOf(mesh)
-  await kafka.call('Metadata', { topics: [{ name }], allowAutoTopicCreation: true })
+  const configs = [{ name: 'segment.ms', value: '1000' }]
+  await kafka.call('IncrementalAlterConfigs', { resources: [{ resourceType: 2, resourceName: name, configs }] })
   await stream.append('t', body)
   // The cluster's clock is rounded, so a millisecond would not do.
   const timeMs = Date.now() + 10

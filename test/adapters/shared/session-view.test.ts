@@ -171,6 +171,7 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   describeKey: (view) => view.describeKey('shop.events') !== undefined,
   scanKeys: (view) => view.scanKeys(0, 0, 1000, true).names.includes('shop.events'),
   whyUnusable: (view) => view.whyUnusable('shop.wide') !== undefined,
+  isForeignKey: (view) => view.isForeignKey('shop.events') !== undefined,
   poppable: (view) => view.poppable('shop.jobs') !== undefined,
   nextPopped: (view) => view.nextPopped('shop.list', 'left') !== undefined,
   feedsOthers: (view) => view.feedsOthers('shop.events') !== undefined,

@@ -58,6 +58,7 @@ it.each<[string, string, (name: string) => Promise<unknown>]>([
   ['DeleteTopics', 'kafka', async (topic) => (await connected(kafka().admin())).deleteTopics({ topics: [topic] })],
   ['UNLINK', 'redis', (name) => redisAt(mesh()).unlink(name)],
   ['PEXPIRE 0', 'redis', (name) => redisAt(mesh()).pexpire(name, 0)],
+  ['XTRIM', 'redis', (name) => redisAt(mesh()).xtrim(name, 'MAXLEN', 0)],
   ['a script', 'redis', (name) => redisAt(mesh()).eval("return redis.call('DEL', KEYS[1])", 1, name)],
 ])('%s reaches only what %s has used', async (_, protocol, remove) => {
   const { names, emptied } = await scene()
@@ -81,6 +82,30 @@ it('Redis lists and counts only its own keys, and still reads and writes the oth
   ])
   await expect(redis.multi().del(topic).set(topic, 'v').incr(prefix).exec()).rejects.toThrow()
   expect([await redis.get(prefix), await redis.xlen(topic)]).toEqual([null, 2])
+})
+
+it("Redis's errors name another protocol's stream, and a transaction that trims it changes nothing", async () => {
+  const { prefix, redis, topic, emptied } = await scene()
+  await expect(redis.get(topic)).rejects.toThrow(/^WRONGTYPE.* of another protocol/)
+  await expect(redis.set(topic, 'me', 'NX')).rejects.toThrow('use another key')
+  expect(await redis.set(`${prefix}-redis`, 'me', 'NX')).toBeNull()
+  const [id] = (await redis.xrange(topic, '-', '+'))[0]!
+  await expect(redis.xdel(topic, id)).rejects.toThrow('belongs to another protocol')
+  await expect(redis.multi().incr(prefix).xtrim(topic, 'MAXLEN', 0).exec()).rejects.toThrow()
+  expect([await redis.get(prefix), await emptied()]).toEqual([null, []])
+  await redis.xgroup('CREATE', topic, 'workers', '0')
+  expect(await redis.xdel(topic, id)).toBe(1)
+})
+
+it('The streams of Redis and Kafka are still theirs after an export and an import', async () => {
+  const { prefix, redis, sdk, topic } = await scene()
+  const names = [topic, `${prefix}-redis`]
+  const streams = (await sdk.admin.exportDefinitions()).streams!.filter(({ stream }) => names.includes(stream))
+  for (const name of names) await sdk.stream(name).delete()
+  await sdk.admin.importDefinitions({ streams })
+  expect(await redis.keys(`${prefix}*`)).toEqual([names[1]])
+  await (await connected(kafka().admin())).deleteTopics({ topics: [topic] })
+  await expect(sdk.stream(topic).stats()).rejects.toMatchObject({ code: 'NotFound' })
 })
 
 it('a protocol may purge a queue once it has used it', async () => {

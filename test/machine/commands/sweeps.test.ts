@@ -1,6 +1,7 @@
 /** No command of any protocol removes the messages of what it has never used, or empties what is protected. */
 import { expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
 import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import { fc, runs } from '../../support/property.ts'
 import { Chooser } from '../random/draws.ts'
@@ -44,10 +45,12 @@ function filled(world: World) {
   return { clients, countIn }
 }
 
-it("Kafka's refusal names the uses that count, since a fetch is none", () => {
+it("Kafka's refusal names the uses that count, since a fetch is none, and a remedy", () => {
   const { clients } = filled(new World())
   const effects = clients.get('kafka')!.control({ type: 'deleteStream', stream: 'sdk.s' })
-  expect(JSON.stringify(effects)).toContain('no Kafka client has created, configured or written to it')
+  expect(JSON.stringify(effects)).toContain(
+    'no Kafka client has created, configured or written to it; use the CLI or the SDK',
+  )
 })
 
 /** The commands that delete, purge or list. With `isChoice` also those that name a limit or a trim for one object. */
@@ -63,9 +66,14 @@ function drawRemoval(
     const operations: Operation[] = [
       { type: 'delete', name },
       { type: 'expire', name, ttlMs: random.oneOf(0, 50), when: [] },
+      { type: 'trim', name, length: random.below(2) },
+      { type: 'trim', name, id: '99999999999999-0' },
+      { type: 'describe', name },
     ]
-    if (isChoice)
-      operations.push({ type: 'trim', name, length: random.below(2) }, { type: 'trim', name, id: '99999999999999-0' })
+    // It removes nothing, but must not make the stream Redis's own.
+    if (!isChoice) operations.push({ type: 'erase', name, ids: ['1-1'] })
+    const others = [raw('LTRIM', name, '1', '0'), raw('XTRIM', name, 'MAXLEN', '0'), raw('RENAME', name, 'other')]
+    if (random.chance(0.1)) return random.pick(others)
     const transaction = { operations: [random.pick(operations), random.pick(operations)], isStrict: random.chance(0.5) }
     return random.oneOf<RedisTransaction>(transaction, transaction, raw('DEL', name), raw('UNLINK', name, 'other'))
   }
@@ -83,6 +91,11 @@ function drawRemoval(
     { type: 'trimStream', stream, partition: 0, offset: random.oneOf(1, 2) },
     { type: 'setPolicy', policy: 'p', pattern: '', definition, ...(isChoice && { amqpOnly: false }) },
   ]
+  // Tools look up and tag all that they list. That must not count as a use.
+  const lookup = { retention: {}, bind: [stream], defaults: { protocol, names: STREAM_DEFAULTS }, ifAbsent: true }
+  const tags = { protocol: { name: protocol, values: { team: 'a' } } }
+  if (protocol === 'sqs') sweeps.push({ type: 'configureQueue', queue, settings: tags, ifProtocol: null })
+  if (protocol === 'kafka' && name.endsWith('.s')) sweeps.push({ type: 'declareStream', stream, ...lookup })
   const settings = random.oneOf({ ttlMs: 1 }, { maxLength: 0, overflow: 'drop-oldest' } as const)
   const retention = { ageMs: random.oneOf(1, 1000) }
   const choices: ControlCommand[] = [
@@ -148,6 +161,25 @@ it('A protected stream accepts a trim and a retention that leave its messages, a
   const limits = [{ count: 1 }, { ageMs: 3_600_000 }, { count: 2 }, { ageMs: 7 * 86_400_000 }]
   expect(limits.map(retain)).toEqual(['Forbidden', 'Forbidden', 'ok', 'ok'])
   expect(codeOf(client.control({ type: 'trimStream', stream: 's', partition: 0, offset: 1 }))).toBe('ok')
+})
+
+it.each([
+  { type: 'declareQueue', queue: 'q' },
+  { type: 'configureQueue', queue: 'q', settings: {} },
+] as const)("The SDK's $type ends AMQP's auto-delete and x-expires, and a send does not", (declaration) => {
+  const { world, send } = scene()
+  const [amqp, sdk] = [world.open({ protocol: 'amqp' }), world.open({ protocol: 'sdk' })]
+  const settings = { durable: false, expiresMs: 50, amqp: { autoDelete: true, 'x-expires': 50 } }
+  amqp.control({ type: 'configureQueue', queue: 'q', settings })
+  send('q', {})
+  sdk.control({ type: 'declareQueue', queue: 'q', durable: false })
+  sdk.control({ type: 'configureQueue', queue: 'q', settings: { durable: false } })
+  expect(world.machine.queues.stats('q')).toMatchObject({ durable: false, expiresMs: 50 })
+  expect(codeOf(sdk.control(declaration))).toBe('ok')
+  sdk.control({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1_000 })
+  sdk.control({ type: 'closeSession' })
+  world.advance(2_000)
+  expect(world.machine.queues.stats('q')).toMatchObject({ durable: true, ready: 1 })
 })
 
 it('The override of a name goes when a manager deletes the queue, and outlives an expiry and other users', () => {

@@ -45,3 +45,44 @@ it("The SDK's removal takes the delay queue only if it is empty and not protecte
   expect(codeOf(client.control(removal))).toBe('ok')
   expect(world.machine.queues.stats(DELAYED)).toBeUndefined()
 })
+
+/** One message with the key `k` waits. `mail` is bound with that key, and `other` with another. */
+function waiting() {
+  const all = scene()
+  const { world, client, configure } = all
+  const bind = (queue: string, key: string) => {
+    configure(queue)
+    client.control({ type: 'bindExchange', exchange: 'later', queue, key })
+  }
+  client.control({ type: 'declareExchange', exchange: 'later', kind: 'direct', delayed: true })
+  bind('mail', 'k')
+  bind('other', 'o')
+  const frame = client.publishFrame(exchangeDestination({ exchange: 'later', keys: ['k'] }))
+  world.apply({ ...frame, attributes: [{ delayMs: 100 }] })
+  return { ...all, bind }
+}
+
+it('A message that is due without a queue becomes a dead letter, and a redrive routes it again', () => {
+  const { world, client, bind, ready, runTimers } = waiting()
+  const redrive = () => {
+    expect(codeOf(client.control({ type: 'redrive', queue: DEAD_LETTERS }))).toBe('ok')
+    runTimers(world.timeMs + 100)
+  }
+  client.control({ type: 'deleteQueue', queue: 'mail' })
+  world.advance(101)
+  expect(ready(DEAD_LETTERS)).toEqual([1])
+  redrive()
+  expect(ready(DEAD_LETTERS, 'meshmq.delayed')).toEqual([1, 0])
+  bind('mail', 'k')
+  redrive()
+  expect(ready(DEAD_LETTERS, 'meshmq.delayed', 'mail')).toEqual([0, 0, 1])
+})
+
+it.each(['ifEmpty', 'ifUnused', 'strict'])(
+  'A deletion with %s spares the queue for which a message waits',
+  (condition) => {
+    const { client } = waiting()
+    const remove = (queue: string) => codeOf(client.control({ type: 'deleteQueue', queue, [condition]: true }))
+    expect(['mail', 'other'].map(remove)).toEqual(['Precondition', 'ok'])
+  },
+)

@@ -38,14 +38,14 @@ function begin(first: World = new MirroredWorld()) {
   return { client, report, ready, restore, world }
 }
 
-it('An outage expires messages, but no dead letters and none that SQS retains', () => {
+it('An outage expires messages, also in a queue that could get dead letters, but none that SQS retains', () => {
   const { client, report, ready } = begin()
   report(true, 0)
   report(true, HOUR_MS / 2)
   expect(ready()).toEqual([1, 1, 1])
   client.publish('a')
   report(true, HOUR_MS + 1_000)
-  expect(ready()).toEqual([3, 1, 2])
+  expect(ready()).toEqual([2, 1, 2])
 })
 
 it('Clocks that are set under one leader expire nothing, also after the next election', () => {
@@ -70,7 +70,7 @@ it('A restored backup keeps its messages, and counts only later outages', () => 
   report(true, 2 * HOUR_MS)
   expect(ready()).toEqual([1, 1, 1])
   report(true, 4 * HOUR_MS)
-  expect(ready()).toEqual([2, 0, 1])
+  expect(ready()).toEqual([1, 0, 1])
 })
 
 it.each([
@@ -93,4 +93,17 @@ it.each([
   expect(world.machine.queues.stats('parked')!.ready).toBe(1)
   report(true, 2 * HOUR_MS)
   expect(['parked', 'jobs'].map((queue) => world.machine.queues.stats(queue)!.ready)).toEqual([1, 0])
+})
+
+it("An outage ends a message's own TTL, also behind a dead letter", () => {
+  const { client, report, world } = begin()
+  client.control({ type: 'configureQueue', queue: 'codes', settings: { ttlMs: HOUR_MS } })
+  client.control({ type: 'configureQueue', queue: 'retry', settings: { deadLetter: 'codes', ttlMs: 1 } })
+  client.publish('#retry')
+  world.advance(2)
+  world.apply({ ...client.publishFrame('#codes'), attributes: [{ ttlMs: 60_000 }] })
+  report(true, 0)
+  expect(world.machine.queues.stats('codes')!.ready).toBe(2)
+  report(true, 2 * HOUR_MS)
+  expect(world.machine.queues.stats('codes')!.ready).toBe(1)
 })

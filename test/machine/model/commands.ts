@@ -33,7 +33,7 @@ import { applyToMessages } from './single-messages.ts'
 import { isSpared } from './spared.ts'
 import { ANY_TEXT, isModelCommand, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { applyStreamCommand, isStreamCommand } from './streams.ts'
-import { isInUse, noteCommand } from './use.ts'
+import { awaitsDelayed, isInUse, noteCommand } from './use.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
 import { applyHostCommand } from './virtual-hosts.ts'
 
@@ -217,7 +217,9 @@ function applyOnQueue(
       const { ready, consumers } = countsOf(model, queue)
       const delayed = model.machineVersion >= 5 ? model.waitingIn(queue, 'delayed').length : 0
       const isRefused =
-        (command.ifUnused && (consumers > 0 || isInUse(model, queue))) || (command.ifEmpty && ready + delayed > 0)
+        (command.ifUnused && (consumers > 0 || isInUse(model, queue))) ||
+        (command.ifEmpty && ready + delayed > 0) ||
+        ((command.ifUnused || command.ifEmpty || command.strict) && awaitsDelayed(model, queue))
       const isBusy = ready > 0 || [...model.messages, ...model.consumers].some((each) => each.queue === queue)
       if (command.strict && model.machineVersion >= 9 && isBusy) return { code: 'Precondition', message: ANY_TEXT }
       const released = model.queues.filter(({ name, settings, owner = session }) => {

@@ -44,6 +44,21 @@ export function shareOnUse(model: ModelState, session: ModelSession, name: unkno
   if (has(model, session, 'configure', queue.name)) shareQueue(model, queue, 'sdk')
 }
 
+/** The SDK declares a queue of AMQP, and does not say that it is temporary. */
+export function outlastAmqp(
+  model: ModelState,
+  { protocol }: ModelSession,
+  queue: ModelQueue,
+  setsExpiry = false,
+): void {
+  const { expiresMs, ...others } = queue.settings
+  if (model.machineVersion < 10 || protocol !== 'sdk' || !others.amqp || queue.owner !== undefined) return
+  queue.durable = true
+  if (setsExpiry || expiresMs === undefined || expiresMs !== others.amqp['x-expires']) return
+  Object.assign(queue, { settings: others, mayBeFull: true })
+  model.noteChange(queue)
+}
+
 /** Of the two values of each limit, the chosen ones compete, or else both. */
 export function shareRetention(
   model: ModelState,

@@ -13,7 +13,7 @@ import type {
 import { forwards, isRefused } from './authors.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
-import { callerOf, isForeign, noteDefaults, shareOnUse, shareQueue, withoutDefaults } from './defaults.ts'
+import { callerOf, isForeign, noteDefaults, outlastAmqp, shareOnUse, shareQueue, withoutDefaults } from './defaults.ts'
 import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
 import { has } from './permissions.ts'
@@ -120,8 +120,9 @@ export function declare(
   model: ModelState,
   session: ModelSession,
   name: string,
-  { durable = true, exclusive = false }: QueueSettings,
+  given: QueueSettings,
 ): CommandResult | undefined {
+  const { durable = true, exclusive = false } = given
   const problem = queueNameProblem(name)
   if (problem !== undefined) return { code: 'Validation', message: problem }
   const owner = exclusive ? session : undefined
@@ -133,6 +134,7 @@ export function declare(
     return obstacle
   }
   if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
+  if (given.durable === undefined && !exclusive) outlastAmqp(model, session, existing)
   if (existing.durable === durable && existing.owner === owner) {
     shareQueue(model, existing, 'sdk')
     use(model, existing)
@@ -239,6 +241,8 @@ export function configure(
   const former = queue.settings
   queue.settings = settings
   if ('deadLetter' in changes) noteAuthor(model, session, queue, former)
+  if (durable === undefined && ifProtocol === undefined && !('amqp' in changes))
+    outlastAmqp(model, session, queue, 'expiresMs' in changes)
   if (changes.deadLetter !== name) shareOnUse(model, session, changes.deadLetter)
   use(model, queue)
   if (shares) queue.origin = undefined

@@ -12,7 +12,7 @@ import {
   withDeath,
 } from './dead-letters.ts'
 import { wayAfterDelay } from './delayed-exchanges.ts'
-import { queuesReached } from './exchanges.ts'
+import { queuesReached, streamsReached } from './exchanges.ts'
 import { mayHaveLettersOf } from './permissions.ts'
 import { policiesOfQueue } from './policies.ts'
 import { endJob, endWaitingJob, forgetFailure } from './results.ts'
@@ -372,12 +372,13 @@ export function arrive(model: ModelState, message: ModelMessage, ttlMs: number |
   remove(model, message)
   const way = wayAfterDelay(model, message)
   if (way !== undefined) {
-    if (!model.exchanges.some(({ name }) => name === way.exchange)) {
+    const destination = { ...way, headers: way.headers ?? '{}' }
+    const queues = model.exchanges.some(({ name }) => name === way.exchange) && queuesReached(model, destination)
+    if (!queues || queues.length + streamsReached(model, destination).length === 0) {
       model.totals.dropped++
       sendDeadLetter(model, message, 'failed')
       return
     }
-    const queues = queuesReached(model, { ...way, headers: way.headers ?? '{}' })
     for (const queue of queues) {
       const stores = rememberedBy(model, model.settingOf(queue, 'deadLetter'), message.sent!, 1) !== undefined
       join(model, { ...message, bytes: sizeOnLeaving(message), sent: stores ? message.sent : undefined }, queue, ttlMs)
@@ -500,7 +501,12 @@ export function moveBack(
   const source = letter.source && { ...letter.source, keepsKey: false }
   const isFirstStep = model.machineVersion >= 6 && deaths.length === 0
   const movedFrom = letter.movedFrom ?? (isFirstStep ? letter.queue.name : undefined)
-  move(model, letter, target, { deaths, trail, isDead: former !== undefined, source, movedFrom })
+  const metadata = { deaths, trail, isDead: former !== undefined, source, movedFrom }
+  if (isMove || metadata.isDead || wayAfterDelay(model, { ...letter, queue: target }) === undefined)
+    return move(model, letter, target, metadata)
+  const waiting = { ...letter, ...metadata, bytes: sizeOnLeaving(letter), priority: lastingPriority(model, letter) }
+  enqueueLater(model, waiting, target, { is: 'pending', untilMs: model.timeMs, ttlMs: undefined })
+  model.totals.joined++
 }
 
 function originOf({ deaths }: Pick<ModelMessage, 'deaths'>): string {

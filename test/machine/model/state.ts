@@ -198,7 +198,7 @@ export interface ModelQueue {
   origin?: ModelOrigin | undefined
   readonly id: number
   readonly name: string
-  readonly durable: boolean
+  durable: boolean
   owner: ModelSession | undefined
   /** The user who made it, from version 5 on. */
   creator?: string

@@ -1,5 +1,6 @@
 /** Which protocols have used a queue or stream, and whether it is in use now, in the reference model. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { wayAfterDelay } from './delayed-exchanges.ts'
 import { exchangeNamed, needsHeaders, queuesReached, streamsReached } from './exchanges.ts'
 import { alternateWithPolicies } from './policies.ts'
 import { isSharedSource } from './spared.ts'
@@ -13,6 +14,7 @@ export function noteUse(model: ModelState, { protocol }: ModelSession, target: T
 
 /** Call it for a command that has succeeded. */
 export function noteCommand(model: ModelState, session: ModelSession, command: ControlCommand): void {
+  if ('ifProtocol' in command && command.ifProtocol !== undefined) return
   if (/^(declareQueue|configureQueue|consume|receive|take)$/.test(command.type))
     noteUse(model, session, model.queueNamed((command as { queue: string }).queue))
   if (
@@ -35,6 +37,15 @@ export function isInUse(model: ModelState, target: Target): boolean {
       model.consumerGroups.some(({ offsets }) => offsets.some(({ stream }) => stream === target.name)))
   const isAlternate = model.exchanges.some((each) => mayLeadTo(model, alternateWithPolicies(model, each), target))
   return hasClients || isAlternate || model.queues.some((each) => each !== target && deadLettersTo(model, each, target))
+}
+
+/** Whether a message of a delayed exchange would reach the queue if it were due now. */
+export function awaitsDelayed(model: ModelState, queue: ModelQueue): boolean {
+  return model.messages.some((message) => {
+    const way = message.state.is === 'pending' ? wayAfterDelay(model, message) : undefined
+    if (way === undefined || !mayLeadTo(model, way.exchange, queue)) return false
+    return queuesReached(model, { ...way, headers: way.headers ?? '{}' }).includes(queue)
+  })
 }
 
 function deadLettersTo(model: ModelState, queue: ModelQueue, target: Target): boolean {

@@ -76,7 +76,13 @@ async function deleteOne({ redis, history, random }: Context, topic: string, kep
   const [id, fields] = random.pick(entries.slice(1))
   const message = kept.find(({ body }) => body === fields[1])!
   message.mayBeRemoved = true
-  await redis.use((client) => client.call('XDEL', topic, id))
+  await redis.use(async (client) => {
+    // XDEL reaches only a stream that Redis has used. An earlier attempt may have left the group.
+    await client.call('XGROUP', 'DESTROY', topic, 'deleter')
+    await client.call('XGROUP', 'CREATE', topic, 'deleter', '$')
+    await client.call('XGROUP', 'DESTROY', topic, 'deleter')
+    await client.call('XDEL', topic, id)
+  })
   history.counts.deletedRecords++
   return message
 }

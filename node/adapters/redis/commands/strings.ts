@@ -55,6 +55,8 @@ function set(plan: Plan, args: Args): Answer | Promise<Answer> {
   if (when === undefined && !returnsOld) return write()
   return plan.current(name, returnsOld).then((current) => {
     const old = returnsOld ? checkedString(current) : undefined
+    // No Redis client holds this key, and DEL would not free it. The write fails, and says why.
+    if (current.is === 'other' && plan.reads.view.isForeignKey(name)) return write()
     return when === (current.is === 'none' ? 'XX' : 'NX') ? () => old ?? null : write(old)
   })
 }

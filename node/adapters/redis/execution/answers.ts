@@ -88,7 +88,9 @@ function wrongTypeOf({ login, services }: Connection, operations: readonly Opera
   const write = view && operations.find((each) => writesForeignKind(view, each))
   const conflict =
     write && reportNameConflict(services.host, 'redis', write.name, write.type === 'push' ? 'queue' : 'stream')
-  return conflict === undefined ? wrongType : new ErrorReply(`${wrongType.text}: ${conflict}`)
+  const foreign = operations.flatMap(namesOf).find((name) => view?.isForeignKey(name))
+  const cause = conflict ?? (foreign && `'${foreign}' is a queue or stream of another protocol, so use another key`)
+  return cause === undefined ? wrongType : new ErrorReply(`${wrongType.text}: ${cause}`)
 }
 
 /**

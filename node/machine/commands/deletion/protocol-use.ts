@@ -10,15 +10,18 @@ import type { Rejection } from '../../state/outcomes.ts'
 import { Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../../state/state.ts'
 import { precondition } from '../result.ts'
 
-/** Each protocol's bit in `usedBy`, which checkpoints store, and how errors say that it has not used an object. */
-const protocols = new Map<string, readonly [bit: number, denial: string]>([
-  [Protocol.amqp, [1, 'no AMQP client has used it']],
+/** Each protocol's bit in `usedBy`, which checkpoints store, how errors say that it has not used an object, and a use. */
+const protocols = new Map<string, readonly [bit: number, denial: string, use: string]>([
+  [Protocol.amqp, [1, 'no AMQP client has used it', 'declare it']],
   // Fetches do not go through the log, and reading a topic gives no reason to delete it.
-  [Protocol.kafka, [2, 'no Kafka client has created, configured or written to it']],
-  [Protocol.sqs, [4, 'no SQS client has used it']],
+  [Protocol.kafka, [2, 'no Kafka client has created, configured or written to it', 'produce to it']],
+  [Protocol.sqs, [4, 'no SQS client has used it', 'call CreateQueue for it']],
 ])
 
-/** The commands that count as a use. So does a write by name. Listing and counting do not, since sweeps do both. */
+/**
+ * The commands that count as a use. So does a write by name. What a tool may do to all that it has listed does not count:
+ * looking up, counting or tagging.
+ */
 const uses = new Set<Value>([
   'declareQueue',
   'configureQueue',
@@ -35,8 +38,11 @@ export function useBitOf({ rules }: State, { protocol }: Session): number {
 }
 
 /** Call it after a command has succeeded. */
-export function recordUse(state: State, session: Session, { type, queue, stream, validateOnly }: Fields): void {
-  if (!uses.has(type) || validateOnly === true) return
+export function recordUse(state: State, session: Session, fields: Fields): void {
+  const { type, queue, stream, validateOnly, ifAbsent, ifProtocol } = fields
+  // Kafka's lookups declare with `ifAbsent`, and SQS changes tags and attributes with `ifProtocol`.
+  const isLookup = ifAbsent === true && session.protocol === Protocol.kafka
+  if (!uses.has(type) || validateOnly === true || isLookup || ifProtocol !== undefined) return
   const isOfStream = type === 'declareStream' || type === 'addStreamReader'
   const object = isOfStream ? state.streams.get(stream as string) : state.queues.get(queue as string)
   if (object !== undefined) object.usedBy |= useBitOf(state, session)
@@ -45,8 +51,10 @@ export function recordUse(state: State, session: Session, { type, queue, stream,
 export function foreignRejection(state: State, session: Session, object: Queue | Stream): Rejection | undefined {
   const bit = useBitOf(state, session)
   if (bit === 0 || object.usedBy & bit || hasTracesOf(session.protocol, object)) return undefined
-  const [kind, denial] = [object instanceof Queue ? 'queue' : 'stream', protocols.get(session.protocol)![1]]
-  return precondition(`the ${kind} '${object.name}' belongs to another protocol: ${denial}`)
+  const kind = object instanceof Queue ? 'queue' : 'stream'
+  const [, denial, use] = protocols.get(session.protocol)!
+  const remedy = `use the CLI or the SDK, or ${use} first`
+  return precondition(`the ${kind} '${object.name}' belongs to another protocol: ${denial}; ${remedy}`)
 }
 
 /** Only SNS stores attributes with an exchange, and SNS sees no other exchanges. */
@@ -56,7 +64,9 @@ export function foreignExchangeRejection(
   exchange: QueueExchange,
 ): Rejection | undefined {
   if (!isOfAmqp(state, session) || exchange.protocol === undefined) return undefined
-  return precondition(`the exchange '${exchange.name}' belongs to another protocol: it is a topic of SNS`)
+  return precondition(
+    `the exchange '${exchange.name}' belongs to another protocol: it is a topic of SNS; use DeleteTopic`,
+  )
 }
 
 /**
@@ -86,11 +96,12 @@ function isOfAmqp({ rules }: State, { protocol }: Session): boolean {
 function hasTracesOf(protocol: string, object: Queue | Stream): boolean {
   if (object instanceof Queue) {
     const { owner, settings } = object
-    return owner !== undefined || (protocol === Protocol.amqp ? !!settings.amqp : settings.protocol?.name === protocol)
+    if (owner !== undefined || protocol === Protocol.amqp) return owner !== undefined || !!settings.amqp
+    // Tags are stored there too, but only `CreateQueue` stores this time.
+    return settings.protocol?.name === protocol && 'CreatedTimestamp' in settings.protocol.values
   }
   const { amqp, defaults, config, bindings, name } = object
   if (protocol !== Protocol.kafka) return protocol === Protocol.amqp && amqp !== undefined
-  // Only Kafka binds a stream to its own name by default.
-  const isBound = bindings.has(name) && defaults?.names.includes('binding') !== false
-  return defaults?.protocol === protocol || config !== '' || isBound
+  // Streams from before machine version 6 have no record of their protocol. Only Kafka binds one to its name by default.
+  return config !== '' || (defaults === undefined ? bindings.has(name) : defaults.protocol === protocol)
 }

@@ -15,9 +15,16 @@ import { precondition } from '../../commands/result.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { Entries } from '../commands/entries.ts'
-import { isSharedName, keyProtectionRejection, objectKindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
+import {
+  isSharedName,
+  keyProtectionRejection,
+  kindOf,
+  objectKindOf,
+  type ReadScope,
+  visibleKindOf,
+} from '../commands/keys.ts'
 import { trimmedPart, xrange } from '../commands/streams.ts'
-import { isSpared } from '../rules/key-names.ts'
+import { isSpared, unusedStreamRejection } from '../rules/key-names.ts'
 
 const writtenKinds = { put: 'value', push: 'list', append: 'stream' } as const
 
@@ -25,7 +32,12 @@ export function strictRejection(scope: ReadScope, transaction: RedisTransaction)
   if (transaction.isStrict !== true || !scope.state.rules.hasStrictTransactions) return undefined
   const { state } = scope
   const operations = withoutSparedDeletions(state, transaction.operations)
-  return refusedWrite(state, operations) ?? protectedKey(scope, operations) ?? truncatedRange(scope, operations)
+  return (
+    refusedWrite(state, operations) ??
+    foreignTrim(state, operations) ??
+    protectedKey(scope, operations) ??
+    truncatedRange(scope, operations)
+  )
 }
 
 /** A DEL of another protocol's object does nothing, unless an earlier operation has used that queue as a list. */
@@ -36,6 +48,18 @@ function withoutSparedDeletions(state: State, operations: readonly Operation[]):
     if (type === 'push' || type === 'pop') for (const each of namesOf(operation)) used.add(each)
     return type !== 'delete' || used.has(name) || !isSpared(state, name)
   })
+}
+
+/** Finds an XTRIM or XDEL of a stream that Redis has not used, not even earlier in the transaction. */
+function foreignTrim(state: State, operations: readonly Operation[]): Rejection | undefined {
+  const used = new Set<string>()
+  for (const { type, name } of operations) {
+    if (type === 'append' || type === 'createGroup') used.add(name)
+    if ((type !== 'trim' && type !== 'erase') || used.has(name) || kindOf(state, name) !== 'stream') continue
+    const rejection = unusedStreamRejection(state, state.streams.get(name)!)
+    if (rejection !== undefined) return rejection
+  }
+  return undefined
 }
 
 /** Finds an operation that would delete a protected list or stream, or one of its groups, empty it, or give it a TTL. */

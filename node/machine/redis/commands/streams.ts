@@ -19,7 +19,7 @@ import type { Route, State, Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { recountAsRouted } from '../counters.ts'
 import { hasForgottenGapsFrom, offsetKeepingAtLeast, recordForgottenGaps } from '../rules/forgotten-gaps.ts'
-import { keyStateOf } from '../rules/key-names.ts'
+import { keyStateOf, unusedStreamRejection } from '../rules/key-names.ts'
 import { Entries } from './entries.ts'
 import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, type WriteScope } from './keys.ts'
 
@@ -125,8 +125,15 @@ function firstIdOf(
   return first > highestId ? first : { failure: 'idTooLow' }
 }
 
+/** Returns the stream if Redis may remove its entries. */
+function ownStreamAt(state: State, name: string): Stream | Failure {
+  const stream = streamAt(state, name)
+  const rejection = 'failure' in stream ? undefined : unusedStreamRejection(state, stream)
+  return rejection === undefined ? stream : rejected(rejection)
+}
+
 export function xtrim(scope: WriteScope, operation: Operation<'trim'>): Result<'trim'> {
-  const stream = streamAt(scope.state, operation.name)
+  const stream = ownStreamAt(scope.state, operation.name)
   if ('failure' in stream) return stream
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries
@@ -167,7 +174,7 @@ export function trimmedPart(
 }
 
 export function xdel(scope: WriteScope, { name, ids }: Operation<'erase'>): Result<'erase'> {
-  const stream = streamAt(scope.state, name)
+  const stream = ownStreamAt(scope.state, name)
   if ('failure' in stream) return stream
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries

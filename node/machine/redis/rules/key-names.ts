@@ -5,6 +5,7 @@
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { clearKeyTtl } from '../../delivery/transient.ts'
+import type { Rejection } from '../../state/outcomes.ts'
 import { Queue, type State, type Stream, timerFor } from '../../state/state.ts'
 import type { CompactedRow } from '../../stream/compacted.ts'
 import { isKey } from '../../stream/key-directory.ts'
@@ -81,4 +82,12 @@ export function isSpared(state: State, name: string): boolean {
   if (object === undefined || object.asKey?.sharesName) return false
   const creator = object instanceof Queue ? undefined : object.defaults?.protocol
   return creator === undefined ? !isUsedAsKey(object) : creator !== Protocol.redis
+}
+
+/** Refuses XTRIM and XDEL for a stream to which Redis has neither written nor added a group. */
+export function unusedStreamRejection({ rules }: State, stream: Stream): Rejection | undefined {
+  if (!rules.sparesOtherProtocols || isUsedAsKey(stream)) return undefined
+  const remedy = 'use the CLI or the SDK, or read it with a group first'
+  const message = `the stream '${stream.name}' belongs to another protocol: no Redis client has written to it; ${remedy}`
+  return { code: 'Precondition', message }
 }

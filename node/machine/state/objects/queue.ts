@@ -38,7 +38,7 @@ export type DispatchPolicy = Pick<ChangeableSettings, 'perKey' | 'rate' | 'singl
 export class Queue {
   readonly id: number
   readonly name: string
-  readonly durable: boolean
+  durable: boolean
   owner: Session | undefined
   /** The user against whose quota the queue counts. Empty if there is none. */
   creator = ''

@@ -181,7 +181,7 @@ export const queueDrains = denied({
     await onChannel(user, (channel) => channel.deleteQueue(name))
   },
   'SQS PurgeQueue': async ({ user, root, name }) => {
-    await root.sqs.tagQueue({ ...url(name), Tags: { used: 'yes' } })
+    await root.sqs.createQueue({ QueueName: name })
     await user.sqs.purgeQueue(url(name))
   },
 })
@@ -369,7 +369,8 @@ export const streamDrains = denied({
     await root.kafka.call('AlterConfigs', { resources: [{ resourceType: 2, resourceName: name, configs }] })
     return user.kafka.call('DeleteRecords', { topics: [{ name, partitions: [{ partitionIndex: 0, offset: 1 }] }] })
   },
-  'Redis XTRIM': ({ user, name }) => user.redis.xtrim(name, 'MAXLEN', 0),
+  'Redis XTRIM': ({ user, root, name }) =>
+    root.redis.xgroup('CREATE', name, 'used', '$').then(() => user.redis.xtrim(name, 'MAXLEN', 0)),
 })
 
 /** Makes `own` an exchange that passes its messages on to `amq.topic`. */
