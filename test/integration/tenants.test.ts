@@ -247,7 +247,7 @@ it('A user who may declare nothing cannot make the node copy its state for a dry
   await expect(RawClient.of(client).query('dryRun', {})).rejects.toMatchObject(forbidden)
 })
 
-it('Schedules count towards a quota, are taken over only with manage, and are removed with their owner', async () => {
+it('Schedules count towards a quota, are taken over only with manage, and stay paused without their owner', async () => {
   const rights = { queues: ['timed.#'] }
   const [una, vic] = [await tenant('una', { rights, quotas: { schedules: 1 } }), await tenant('vic', { rights })]
   const set = (client: Client, id: string, body = 1) =>
@@ -261,7 +261,10 @@ it('Schedules count towards a quota, are taken over only with manage, and are re
   // The node does not even read the expression.
   await expect(una.schedule('first', { cron: 'no good' }, { queue: 'timed.q' })).rejects.toMatchObject(forbidden)
   await root.admin.removeUser('una')
-  expect((await root.schedules()).map(({ id }) => id)).toEqual(['other'])
+  expect(await root.schedules()).toMatchObject([
+    { id: 'first', owner: '', paused: true, problem: { kind: 'orphaned' } },
+    { id: 'other', owner: 'vic' },
+  ])
 })
 
 it('What streams and stores reserve counts towards the quotas of their creator, whoever raises it', async () => {
