@@ -15,6 +15,10 @@ export interface Nemesis {
   unavailable?(): Promise<string | undefined>
   /** The link impairments that the nemesis uses, since not every network supports all of them. */
   readonly impairments?: readonly Impairment['type'][]
+  /** Whether the nemesis needs nodes that are embedded in hosts. */
+  readonly needsHosts?: boolean
+  /** Why the nemesis does not run with embedded nodes; undefined if it does. */
+  readonly notWithHosts?: string
   /** How node processes must be started so that the fault can reach them. */
   readonly launch?: LaunchNeeds
   draw(random: Random, nodes: readonly string[]): Fault
@@ -140,6 +144,30 @@ export interface FaultTarget {
    * this ended.
    */
   killWorker(random: number): Promise<number>
+  /**
+   * Sends a request to the service that embeds the node. A paused or blocked host answers when it runs again. Resolves
+   * with undefined if the host is down, or ends before it answers.
+   */
+  askHost(node: string, request: HostRequest): Promise<HostAnswer | undefined>
+  /** From its next start on, the node has the options `join` and `voter`. */
+  configureToJoin(node: string): void
+  /** Whether the node responds, and knows itself as a voter. */
+  isVoter(node: string): Promise<boolean>
+}
+
+export type HostRequest =
+  /** The host answers, and then blocks its event loop. */
+  | { readonly type: 'block'; readonly ms: number }
+  /** The host keeps this much garbage in its heap until it ends. */
+  | { readonly type: 'leak'; readonly bytes: number }
+  /** The host calls `leave()`. */
+  | { readonly type: 'leave' }
+
+export interface HostAnswer {
+  /** The bytes by which a leak has grown. */
+  readonly bytes?: number
+  /** Why the node has not left. */
+  readonly error?: string
 }
 
 /** With `truncated uploads`, the store confirms an upload, and keeps only half of it. */

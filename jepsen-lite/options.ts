@@ -2,6 +2,7 @@
  * The options of a run, with their defaults. They are checked before anything is started. Wrong usage is reported in
  * one sentence (UsageError).
  */
+import { workloads as applicationWorkloads } from './application/probe.ts'
 import { networks as allNetworks, type NetworkKind } from './cluster/networks.ts'
 import type { Nemesis } from './nemesis.ts'
 import { type Random, seeded } from './random.ts'
@@ -13,7 +14,7 @@ export class UsageError extends Error {
 }
 
 /** The options as they were given on the command line. Omitted options are undefined. */
-export interface GivenOptions {
+export interface GivenOptions extends Pick<RunSettings, 'port' | 'embedded' | 'application'> {
   readonly workload: string
   /**
    * The names of nemeses, separated by commas; `all`: all that this machine can run; `mix`: some of those, chosen by
@@ -56,6 +57,8 @@ const MIX_MAX = 4
 export const defaults = {
   workload: 'queue',
   nemesis: 'kill,partition',
+  /** The default with `--run`. */
+  applicationNemesis: 'kill,partition,clients',
   seconds: 60,
   nodes: 3,
   sizes: 'default',
@@ -65,8 +68,14 @@ export const defaults = {
 /** Rejects with UsageError if a name is unknown, or if this machine cannot provide the network or a nemesis. */
 export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): Promise<RunOptions> {
   const { workloads, nemeses, networks = allNetworks } = catalogue
-  const workload = workloads.find(({ name }) => name === given.workload)
+  const { port, embedded, application } = given
+  const workload = application ? applicationWorkloads[0] : workloads.find(({ name }) => name === given.workload)
   if (workload === undefined) throw new UsageError(`there is no workload '${given.workload}': see --list`)
+  if (embedded && workload.needsSockets)
+    throw new UsageError(`the workload '${workload.name}' needs sockets, so it does not run with --embedded`)
+  const needsProxies = (application && '--run') || (embedded && '--embedded') || (port !== undefined && '--port')
+  if (needsProxies && given.network === 'namespaces')
+    throw new UsageError(`${needsProxies} needs the network 'proxies'`)
   const network = await chooseNetwork(given.network ?? defaults.network, networks)
   if (workload.usesBucket && network.name !== 'proxies')
     throw new UsageError(
@@ -75,7 +84,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
   const why = async (nemesis: Nemesis) =>
     nemesis.launch?.objectStore && !workload.usesBucket
       ? "it needs the workload 'offload'"
-      : await whyNot(nemesis, network)
+      : await whyNot(nemesis, network, embedded)
   const chosen =
     given.nemesis === 'mix'
       ? drawMix(await availableOf(nemeses, why), workload, seeded(given.seed, 'mix'))
@@ -93,6 +102,9 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     bin,
     network: network.name,
     nodeOptions,
+    ...(port !== undefined && { port }),
+    ...(embedded && { embedded }),
+    ...(application && { application }),
   }
   const candidates = given.nemesis === 'all' || given.nemesis === 'mix' ? nemeses : []
   const reasons = await Promise.all(candidates.map(why))
@@ -100,8 +112,12 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
   return { settings, workload, nemeses: chosen, unavailable }
 }
 
-/** Why the nemesis cannot run on this machine and network; undefined if it can. */
-export async function whyNot(nemesis: Nemesis, network: NetworkKind): Promise<string | undefined> {
+/** Why the nemesis cannot run on this machine and network, with these nodes; undefined if it can. */
+export async function whyNot(nemesis: Nemesis, network: NetworkKind, embedded = false): Promise<string | undefined> {
+  if (nemesis.needsHosts && !embedded) return 'it needs --embedded'
+  if (embedded && nemesis.launch?.shim)
+    return "with --embedded, the node's thread does not load the shim for disk faults"
+  if (embedded && nemesis.notWithHosts !== undefined) return `with --embedded, ${nemesis.notWithHosts}`
   for (const impairment of nemesis.impairments ?? []) {
     const why = network.cannot(impairment)
     if (why !== undefined) return why

@@ -2,7 +2,7 @@
  * Defines a workload: one file with its generator (`generator`), its client (`open`), and its checker (`check`), as in
  * Jepsen. To add a workload, write its file and add a line to workloads/index.ts.
  *
- * `generator` and `check` run in the runner. `open` runs in a worker process, which a fault may kill.
+ * `generator` and `check` run in the runner. `open` runs in a worker process or a node's host, which a fault may kill.
  */
 import type { Client, ConnectOptions } from '../client/index.ts'
 import type { Completion, Event, Json, Operation } from './history.ts'
@@ -30,6 +30,8 @@ export interface Workload {
   readonly immuneTo?: readonly string[]
   /** Whether the generator uses `drawShape`, so that the workload runs with `--sizes mixed`. */
   readonly hasMixedSizes?: boolean
+  /** Whether the clients depend on sockets, so that they cannot use an embedded node's in-process connections. */
+  readonly needsSockets?: boolean
   /** Whether the nodes need an object store. */
   readonly usesBucket?: boolean
   /** Node settings that the workload needs. The user's settings override them. */
@@ -93,9 +95,11 @@ export interface OperationGenerator {
 export interface ClientContext {
   /**
    * Where to connect: the addresses of the proxies. Each process needs a client of its own:
-   * `connect({ ...connectOptions })`.
+   * `connectClient(context)` (workloads/clients.ts).
    */
   readonly connectOptions: ConnectOptions
+  /** The node that is embedded in this process, if there is one. */
+  readonly node?: { connect(options: Omit<ConnectOptions, 'servers'>): Promise<Client> } | undefined
   readonly adapterUrls?: AdapterUrls
   readonly slot: number
   readonly process: number

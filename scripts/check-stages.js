@@ -93,6 +93,11 @@ export function stagesOf(isFull) {
       faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
       faults('faults-partition', 'linearizable', 'partition'),
       faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
+      // With this seed, each fault meets hosts that run. The wait for the joined member's promotion adds 15 seconds.
+      {
+        ...faults('faults-embedded', 'queue', 'block,leak,restart,join,kill', '--embedded --rate 100', 10, 818),
+        budgetSeconds: 40,
+      },
     ),
     ...onlyFull(
       'part-queue-faults',

@@ -47,7 +47,12 @@ const entryPoints = packageEntryPoints()
 const startedElsewhere =
   /^(bench\/(embedding\/service|guard\/worker|node-memory\/node)\.ts$|scripts\/typescript-hooks\.js$|examples\/|test\/cli\/command-runner\.js$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/(sim|system|system\/protocols|system\/operator)\/worker\.ts$|test\/jepsen\/workers\/fake-workloads\.ts$)/
 /** Files of the package that the product starts as processes, or loads into them or into browsers, by name. */
-const startedByProduct = ['dashboard/main.tsx', 'jepsen-lite/workers/worker.ts', 'jepsen-lite/files/shim.ts']
+const startedByProduct = [
+  'dashboard/main.tsx',
+  'jepsen-lite/workers/worker.ts',
+  'jepsen-lite/hosts/host.ts',
+  'jepsen-lite/files/shim.ts',
+]
 const declarations = [...sources.keys()].filter((file) => file.endsWith('.d.ts'))
 const mains = [...sources.keys()].filter((file) => isStarted(file) || startedElsewhere.test(file))
 const documents = [

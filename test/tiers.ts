@@ -73,7 +73,7 @@ const atRealLimits = words(`
  */
 const isolated = words(`
   adapters/redis/browsing-cost adapters/redis/expiry bench/ cli/check-lag cli/unsupported client/base/logging client/base/unawaited-promises client/connection/sockets
-  deploy/ differential/ jepsen/cluster/ jepsen/end-to-end jepsen/files/ jepsen/workers/ jepsen/workloads/
+  deploy/ differential/ jepsen/application/ jepsen/cluster/ jepsen/end-to-end jepsen/files/ jepsen/workers/ jepsen/workloads/
   machine/apply/work-count machine/growth machine/highest-limits machine/kafka/producers/limits machine/long-queues
   memory/fill/ peers/peer-sockets peers/slow-links proof/upgrade releases/types replica/body-reader runtimes/
   sim/selftest sim/sim storage/stalls system/ tidy`)

@@ -16,14 +16,15 @@ export function forEachAdapter<T>(
   return Object.fromEntries(entries) as Record<AdapterName, T>
 }
 
-/** The options of the enabled adapters, with the addresses of one node. */
+/** The options of the enabled adapters, with the addresses of one node. Kafka's clients go where a node tells them. */
 export function adapterOptionsOf(
   options: Readonly<Record<string, unknown>>,
   addresses: Readonly<Record<AdapterName, string>>,
+  advertised = addresses,
 ): Record<string, unknown> {
   const entries = ADAPTERS.filter((name) => options[name] !== undefined).map((name) => {
     const listen = addresses[name]
-    return [name, { ...(options[name] as object), listen, ...(name === 'kafka' && { advertise: listen }) }]
+    return [name, { ...(options[name] as object), listen, ...(name === 'kafka' && { advertise: advertised[name] }) }]
   })
   return Object.fromEntries(entries)
 }

@@ -3,8 +3,20 @@
  * effects. This class knows the nodes only from outside: by the CLI, HTTP and signals.
  */
 
+import type { ChildProcess } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
-import type { EndFileFault, ExpectedEnd, FaultTarget, FileFault, LaunchNeeds, OwnEndings, Totals } from '../nemesis.ts'
+import { askHost, hostProgram } from '../hosts/requests.ts'
+import type {
+  EndFileFault,
+  ExpectedEnd,
+  FaultTarget,
+  FileFault,
+  HostAnswer,
+  HostRequest,
+  LaunchNeeds,
+  OwnEndings,
+  Totals,
+} from '../nemesis.ts'
 import type { Random } from '../random.ts'
 import type { AdapterUrls } from '../workload.ts'
 import { forEachAdapter } from './adapters.ts'
@@ -33,7 +45,11 @@ export interface ClusterOptions {
   /** The kind of network that connects the nodes. Default: proxies. */
   readonly network?: NetworkKind['name']
   /** The first port for the proxy network; the others follow it. Default: any free ports. */
-  readonly basePort?: number
+  readonly basePort?: number | undefined
+  /** Whether `adapterUrls` lead through proxies. */
+  readonly hasAdapterProxies?: boolean
+  /** Whether each node runs in a service (hosts/host.ts), and not as `meshmq start`. */
+  readonly embedded?: boolean | undefined
   readonly launch?: LaunchNeeds
   /** Users' own settings, merged into the configuration of each node. */
   readonly nodeOptions?: Readonly<Record<string, unknown>>
@@ -77,6 +93,7 @@ export class Cluster implements FaultTarget {
   onWorkerKill: (random: number) => Promise<number> = async () => 0
   readonly #network: Network
   readonly #bin: string
+  readonly #nodeOptions: Readonly<Record<string, unknown>>
   readonly #token: string | undefined
   readonly #members: ReadonlyMap<string, Member>
   readonly #observer: Observer
@@ -113,6 +130,7 @@ export class Cluster implements FaultTarget {
     this.links = links
     this.objectStore = objectStore
     this.#bin = bin
+    this.#nodeOptions = nodeOptions
     this.#token = tokenOf(nodeOptions)
     this.folder = folder
     this.nodes = layout.nodes.map(({ id }) => id)
@@ -123,7 +141,7 @@ export class Cluster implements FaultTarget {
       const launch = new NodeLaunch(plan, needs, random.fork(`files of ${plan.id}`))
       const process = new NodeProcess({
         ...plan,
-        bin,
+        bin: options.embedded ? hostProgram() : bin,
         nodeArgs: launch.nodeArgs,
         env: launch.env,
         runBy: network.commandFor(plan.id),
@@ -156,7 +174,9 @@ export class Cluster implements FaultTarget {
     // A token can stand in place of a password, with any name.
     const login = this.#token === undefined ? '' : `guest:${encodeURIComponent(this.#token)}@`
     const members = [...this.#members.values()]
-    return forEachAdapter(({ name }) => members.map(({ adapters }) => `${name}://${login}${adapters[name]}`))
+    return forEachAdapter(({ name }) =>
+      members.map((each) => `${name}://${login}${(each.adapterProxies ?? each.adapters)[name]}`),
+    )
   }
 
   get crashes(): readonly Crash[] {
@@ -180,6 +200,24 @@ export class Cluster implements FaultTarget {
 
   isRunning(node: string): boolean {
     return this.#member(node).process.running
+  }
+
+  processOf(node: string): ChildProcess | undefined {
+    return this.#member(node).process.child
+  }
+
+  askHost(node: string, request: HostRequest): Promise<HostAnswer | undefined> {
+    return askHost(this.processOf(node), request)
+  }
+
+  configureToJoin(node: string): void {
+    const { layout } = this.#network
+    const join = Object.values(addressesFrom(node, layout))
+    writeConfig(this.#member(node), layout, { ...this.#nodeOptions, join, voter: true })
+  }
+
+  async isVoter(node: string): Promise<boolean> {
+    return (await this.#member(node).admin.status(RESPONSE_TIMEOUT_MS))?.member === 'voter'
   }
 
   async kill(node: string): Promise<boolean> {
@@ -363,10 +401,10 @@ export class Cluster implements FaultTarget {
   }
 }
 
-function openNetwork({ network, folder, nodes, basePort, random }: ClusterOptions): Promise<Network> {
+function openNetwork(options: ClusterOptions): Promise<Network> {
+  const { network, folder, nodes, basePort, hasAdapterProxies, random } = options
   if (network === 'namespaces') return NamespaceNetwork.open({ folder, nodes })
-  const place = { folder, nodes, random: random.fork('links') }
-  return ProxyNetwork.open(basePort === undefined ? place : { ...place, basePort })
+  return ProxyNetwork.open({ folder, nodes, basePort, hasAdapterProxies, random: random.fork('links') })
 }
 
 /** Waits until the node is ready. Stops waiting if the node has exited, since it will not be restarted. */

@@ -17,6 +17,8 @@ export interface NodePlan {
   readonly listen: string
   /** The addresses of the node's adapters. Each is used only if the node's options enable the adapter. */
   readonly adapters: Readonly<Record<AdapterName, string>>
+  /** The addresses of the proxies in front of the adapters, if there are any. */
+  readonly adapterProxies?: Readonly<Record<AdapterName, string>>
   /** The node's address in its own configuration. */
   readonly ownUrl: string
   /** The address that only the harness uses. Link faults do not affect it. */
@@ -35,26 +37,45 @@ export interface Layout {
 
 const LOOPBACK = '127.0.0.1'
 
+export interface Place {
+  readonly folder: string
+  readonly nodes: number
+  /** The first port. The clients' proxies come first, so that their ports are easy to tell. Default: any free ports. */
+  readonly basePort?: number | undefined
+  /** Whether clients reach the adapters through proxies too. */
+  readonly hasAdapterProxies?: boolean | undefined
+}
+
 /** Plans a cluster with proxies. Call `release` when all of its processes have ended. */
-export async function layOut(
-  folder: string,
-  count: number,
-  basePort?: number,
-): Promise<{ readonly layout: Layout; readonly release: () => void }> {
+export async function layOut(place: Place): Promise<{ readonly layout: Layout; readonly release: () => void }> {
+  const { folder, nodes: count, basePort, hasAdapterProxies } = place
   const ids = Array.from({ length: count }, (_, i) => `n${i + 1}`)
-  const directions = ids.flatMap((to) => [CLIENTS, ...ids].filter((from) => from !== to).map((from) => ({ from, to })))
-  const adaptersFrom = ids.length + directions.length
-  const { ports, release } = await claimPorts(adaptersFrom + ADAPTERS.length * ids.length, basePort)
-  const root = path.resolve(folder)
-  const nodes = ids.map((id, i) => ({
-    ...nodeFiles(root, id),
-    port: ports[i]!,
-    listen: `${LOOPBACK}:${ports[i]!}`,
-    adapters: forEachAdapter(({ number }) => `${LOOPBACK}:${ports[adaptersFrom + number * ids.length + i]!}`),
-    ownUrl: urlOf(LOOPBACK, ports[i]!),
-    url: urlOf(LOOPBACK, ports[i]!),
+  const directions = [CLIENTS, ...ids].flatMap((from) => ids.filter((to) => to !== from).map((to) => ({ from, to })))
+  const portsPerNode = 1 + ADAPTERS.length * (hasAdapterProxies ? 2 : 1)
+  const { ports, release } = await claimPorts(directions.length + count * portsPerNode, basePort)
+  const free = [...ports]
+  const links: (LinkPlan & { host: string })[] = directions.map((each) => ({
+    ...each,
+    host: LOOPBACK,
+    port: free.shift()!,
   }))
-  const links = directions.map((direction, i) => ({ ...direction, host: LOOPBACK, port: ports[ids.length + i]! }))
+  const nodes = ids.map((id) => {
+    const port = free.shift()!
+    const adapters = forEachAdapter(() => `${LOOPBACK}:${free.shift()!}`)
+    const proxyOf = ({ name }: { readonly name: AdapterName }) => {
+      links.push({ from: CLIENTS, to: id, host: LOOPBACK, port: free[0]!, adapter: adapters[name] })
+      return `${LOOPBACK}:${free.shift()!}`
+    }
+    return {
+      ...nodeFiles(path.resolve(folder), id),
+      port,
+      listen: `${LOOPBACK}:${port}`,
+      adapters,
+      ...(hasAdapterProxies && { adapterProxies: forEachAdapter(proxyOf) }),
+      ownUrl: urlOf(LOOPBACK, port),
+      url: urlOf(LOOPBACK, port),
+    }
+  })
   return { layout: { nodes, links }, release }
 }
 
@@ -71,7 +92,9 @@ export function nodeFiles(root: string, id: string) {
 /** Returns the URLs at which `from` reaches the other nodes, by node id. */
 export function addressesFrom(from: string, { links }: Layout): Record<string, string> {
   return Object.fromEntries(
-    links.filter((link) => link.from === from).map(({ to, host, port }) => [to, urlOf(host, port)]),
+    links
+      .filter((link) => link.from === from && link.adapter === undefined)
+      .map(({ to, host, port }) => [to, urlOf(host, port)]),
   )
 }
 
@@ -81,7 +104,7 @@ export function writeConfig(node: NodePlan, layout: Layout, options: Readonly<Re
   const addresses = { [node.id]: node.ownUrl, ...addressesFrom(node.id, layout) }
   // All nodes list the members in the same order, which is easier to read.
   const cluster = Object.fromEntries(layout.nodes.map(({ id }) => [id, addresses[id]]))
-  const adapters = adapterOptionsOf(options, node.adapters)
+  const adapters = adapterOptionsOf(options, node.adapters, node.adapterProxies)
   const decided = { id: node.id, listen: node.listen, dataDir: node.dataDir, cluster, ...adapters }
   writeFileSync(node.config, `${JSON.stringify({ logger: 'info', ...options, ...decided }, null, 2)}\n`)
 }

@@ -1,6 +1,6 @@
 /**
- * One node of the cluster. It runs `meshmq start` with its own configuration file, and starts again each time that a
- * fault has ended it. Its output goes to a file.
+ * One node of the cluster. It runs `meshmq start`, or a service that embeds it, with its own configuration file, and
+ * starts again each time that a fault has ended it. Its output goes to a file.
  *
  * Invariants: only one process runs at a time, and the node is not started while `whileDown` works on its files.
  */

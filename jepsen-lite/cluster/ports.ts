@@ -17,6 +17,13 @@ const PORTS_BELOW = 32_000
 /** The number of tries per port before the search gives up. */
 const TRIES = 50
 
+const PORT_MAX = 65_535
+
+/** The ports that the user has chosen cannot be used. */
+export class PortError extends Error {
+  override readonly name = 'PortError'
+}
+
 export interface ClaimedPorts {
   readonly ports: readonly number[]
   /** Releases the ports, so that other runs can claim them. */
@@ -54,9 +61,11 @@ async function claimAny(count: number, claims: Map<number, Socket>): Promise<voi
 }
 
 async function claimFrom(basePort: number, count: number, claims: Map<number, Socket>): Promise<void> {
+  const needed = `the run needs the ports ${basePort} to ${basePort + count - 1}`
+  if (basePort + count - 1 > PORT_MAX) throw new PortError(`${needed}, but the highest is ${PORT_MAX}`)
   for (let port = basePort; port < basePort + count; port++) {
     const claim = await claimOf(port)
-    if (claim === undefined) throw new Error(`port ${port} is in use`)
+    if (claim === undefined) throw new PortError(`port ${port} is in use or not permitted: ${needed}`)
     claims.set(port, claim)
   }
 }

@@ -3,7 +3,8 @@ import type { Nemesis } from '../nemesis.ts'
 
 export const clients: Nemesis = {
   name: 'clients',
-  about: 'SIGKILL a process with clients and consumers; new ones replace them',
+  about: 'SIGKILL a process with clients and consumers, or a command of --run; new ones replace them',
+  notWithHosts: "the clients run in the hosts, so use 'kill'",
   draw(random) {
     const choice = random.next()
     return {

@@ -22,6 +22,7 @@ const SEEN_MS = 3_000
 
 export const clock: Nemesis = {
   name: 'clock',
+  notWithHosts: "it would change the clients' clocks too, which the checkers rely on",
   about: 'let the wall clocks of nodes jump, drift, or switch back and forth (libfaketime)',
   launch: { fakeClock: true },
   unavailable: async () => {

@@ -12,6 +12,10 @@ import { slowSync } from './disk/slow-sync.ts'
 import { smallDisk } from './disk/small-disk.ts'
 import { tornTail } from './disk/torn-tail.ts'
 import { wipe } from './disk/wipe.ts'
+import { block } from './hosts/block.ts'
+import { join } from './hosts/join.ts'
+import { leak } from './hosts/leak.ts'
+import { restart } from './hosts/restart.ts'
 import { kill } from './kill.ts'
 import { members } from './members.ts'
 import { memory } from './memory.ts'
@@ -50,4 +54,8 @@ export const nemeses: readonly Nemesis[] = [
   clock,
   bucket,
   memory,
+  block,
+  leak,
+  restart,
+  join,
 ]

@@ -23,6 +23,7 @@ const BACKOFF_MS = 500
 export const members: Nemesis = {
   name: 'members',
   about: 'meshmq cluster remove a node, sometimes the leader, and add it again, with its directory or an emptied one',
+  notWithHosts: "an embedded node fails when it is removed, so use 'join'",
   draw(random, nodes) {
     const victim = random.pick(nodes)
     const isLeader = random.chance(0.3)
@@ -62,7 +63,7 @@ function faultOf(
     async end(target) {
       if (away === undefined) return { what: '', done: {} }
       try {
-        if (isEmptied && isGone) await emptyDirectory(target, away)
+        if (isEmptied && isGone) await target.whileDown(away, () => emptyDirectory(target, away!))
         const report = await addAgain(target, away)
         target.healed(away)
         return report
@@ -73,12 +74,11 @@ function faultOf(
   }
 }
 
-async function emptyDirectory(target: FaultTarget, node: string): Promise<void> {
-  await target.whileDown(node, async () => {
-    const folder = target.dataDir(node)
-    // A disk may be mounted at the folder, so only its contents are removed.
-    for (const name of await readdir(folder)) await rm(path.join(folder, name), { recursive: true, force: true })
-  })
+/** The node must be down. */
+export async function emptyDirectory(target: FaultTarget, node: string): Promise<void> {
+  const folder = target.dataDir(node)
+  // A disk may be mounted at the folder, so only its contents are removed.
+  for (const name of await readdir(folder)) await rm(path.join(folder, name), { recursive: true, force: true })
 }
 
 /**

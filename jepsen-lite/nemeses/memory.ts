@@ -21,6 +21,7 @@ const RELEASE_MS_MAX = 60_000
 export const memory: Nemesis = {
   name: 'memory',
   about: 'fill small and unequal heaps with a backlog: publishes are refused, and no node runs out of memory',
+  notWithHosts: "the hosts would get the nodes' small heaps too",
   launch: { heapsMib: HEAPS_MIB },
   draw: (random) => faultOf(random.between(2_000, 6_000)),
   checkEffect: ({ alarms = 0 }) => (alarms > 0 ? undefined : 'no backlog has raised the memory alarm'),

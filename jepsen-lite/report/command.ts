@@ -9,18 +9,16 @@ import { ownBin } from '../run/versions.ts'
  */
 export function commandOf(settings: RunSettings): string {
   const { workload, nemeses, seconds, seed, nodes, concurrency, rate, sizes, bin, network, nodeOptions } = settings
-  const options: [string, string | number][] = [
-    ['workload', workload],
-    ['nemesis', nemeses.join(',') || 'none'],
-    ['seconds', seconds],
-    ['seed', seed],
-    ['nodes', nodes],
-    ['concurrency', concurrency],
-    ['rate', rate],
-    ['sizes', sizes],
-    ['network', network],
-  ]
+  const { application, embedded, port } = settings
+  const options: [string, string | number][] = application
+    ? [...application.run.map((command): [string, string] => ['run', command]), ['check', application.check]]
+    : [['workload', workload]]
+  options.push(['nemesis', nemeses.join(',') || 'none'], ['seconds', seconds], ['seed', seed], ['nodes', nodes])
+  if (application === undefined) options.push(['concurrency', concurrency], ['rate', rate], ['sizes', sizes])
+  options.push(['network', network])
+  if (port !== undefined) options.push(['port', port])
   if (bin !== ownBin()) options.push(['bin', bin])
   if (Object.keys(nodeOptions).length > 0) options.push(['node-options', JSON.stringify(nodeOptions)])
-  return `npx meshmq chaos ${options.map(([name, value]) => `--${name} ${shellWord(String(value))}`).join(' ')}`
+  const words = options.map(([name, value]) => `--${name} ${shellWord(String(value))}`)
+  return ['npx meshmq chaos', ...(embedded ? ['--embedded'] : []), ...words].join(' ')
 }

@@ -49,6 +49,7 @@ function summaryOf(result: RunResult) {
     recovery: recoveryTimesOf(faults),
     faults,
     schedule,
+    commands: result.commands,
   }
 }
 
@@ -66,7 +67,7 @@ report.html    the report, for a browser
 results.json   verdict, anomalies, counts, settings, seed, versions, faults, figures
 history.jsonl  every event as a line of JSON
 history.edn    the same events as Jepsen's operation maps
-*.log          the output of the nodes
+*.log          the output of the nodes, and of your commands
 data/          the nodes' directories at the end, unless the run was valid
 `
 }

@@ -3,7 +3,7 @@ import path from 'node:path'
 import type { Totals } from '../nemesis.ts'
 import type { RunOptions } from '../options.ts'
 import { recoveryTimesOf } from '../run/recovery.ts'
-import type { NemesisEffect, RunResult } from '../run/result.ts'
+import type { CommandRecord, NemesisEffect, RunResult } from '../run/result.ts'
 import { commandOf } from './command.ts'
 import { count, duration, plural } from './html/format.ts'
 import { operationsOf } from './operations.ts'
@@ -11,6 +11,8 @@ import { type OperationStats, statsOf } from './stats.ts'
 import { endOfFaults } from './windows.ts'
 
 const REASONS_SHOWN = 10
+/** The summary shows this many of a command's last lines. */
+const LINES_SHOWN = 10
 const HEADLINES = {
   true: 'VALID: every guarantee that this workload checks has held.',
   false: 'INVALID: a guarantee was violated.',
@@ -18,11 +20,12 @@ const HEADLINES = {
 } as const
 
 export function introductionOf({ settings, workload, unavailable }: RunOptions, folder: string): string {
-  const { nemeses, nodes, seconds, seed } = settings
+  const { application, embedded, nemeses, nodes, seconds, seed } = settings
+  const what = application ? 'your application' : `the workload '${workload.name}'`
   const faults = nemeses.length === 0 ? 'without faults' : `with these faults: ${nemeses.join(', ')}`
   return [
-    `Running the workload '${workload.name}' on ${plural(nodes, 'node')} for ${seconds} s (seed ${seed}), ${faults}`,
-    `The workload: ${workload.about}`,
+    `Running ${what} on ${plural(nodes, embedded ? 'embedded node' : 'node')} for ${seconds} s (seed ${seed}), ${faults}`,
+    ...(application ? [] : [`The workload: ${workload.about}`]),
     ...unavailable.map(({ name, why }) => `The fault '${name}' is left out: ${why}`),
     `Logs and results go to ${folder}`,
   ].join('\n')
@@ -35,10 +38,17 @@ export function summaryOf(result: RunResult, folder: string): string {
   const stats = statsOf(result.history, operationsOf(result.history), endOfFaults(result))
   // The other rows count the events of consumers, whose names mean something only to the checkers.
   const calls = stats.filter(({ ok, fail, info }) => ok + fail + info > 0)
+  const { commands = [] } = result
+  const hasPassed = commands.length > 0 && valid === true
+  // A failure under faults is common, so the output of `--run` matters only if it kept the check from running.
+  const hasChecked = commands.at(-1)?.starts !== 0
+  const telling = hasChecked ? commands.slice(-1) : commands.filter(({ failures }) => failures > 0)
   return [
-    section(HEADLINES[`${valid}`], shown),
+    section(hasPassed ? 'VALID: your check has passed.' : HEADLINES[`${valid}`], shown),
+    ...telling.map(lastOutput),
+    commands.length > 0 && section('Your commands:', commands.slice(0, -1).map(commandLine)),
     bite.length > 0 && section('Faults that were injected:', bite.map(faultLine)),
-    calls.length > 0 && section('What the clients did:', calls.map(operationLine)),
+    calls.length > 0 && commands.length === 0 && section('What the clients did:', calls.map(operationLine)),
     recoveryText(result),
     `Report, with charts and all counts: ${path.join(folder, 'report.html')}\nRepeat this run: ${commandOf(result.settings)}`,
   ]
@@ -48,6 +58,15 @@ export function summaryOf(result: RunResult, folder: string): string {
 
 function section(heading: string, lines: readonly string[]): string {
   return [heading, ...lines].join('\n  ')
+}
+
+function lastOutput({ name, lines }: CommandRecord): string | false {
+  const texts = lines.filter(({ isNote }) => !isNote).map(({ text }) => text)
+  return texts.length > 0 && section(`The last output of ${name}:`, texts.slice(-LINES_SHOWN))
+}
+
+function commandLine({ name, command, starts, kills, failures }: CommandRecord): string {
+  return `${name} (${command}): ${plural(starts, 'start')}, ${plural(kills, 'kill')}, ${plural(failures, 'failure')}`
 }
 
 function faultLine({ nemesis, faults, done }: NemesisEffect): string {

@@ -1,5 +1,5 @@
 /** Closes all clients, and reports the calls that never complete. */
-import type { WorkerPool } from '../workers/pool.ts'
+import type { ClientPool } from '../workers/pool.ts'
 import type { Slots } from './slots.ts'
 
 /**
@@ -8,7 +8,7 @@ import type { Slots } from './slots.ts'
  */
 export async function closeClients(
   slots: Pick<Slots, 'close'>,
-  pool: Pick<WorkerPool, 'hanging'>,
+  pool: Pick<ClientPool, 'hanging'>,
   withinMs: number,
 ): Promise<readonly string[]> {
   const before = await pool.hanging(withinMs)

@@ -27,6 +27,36 @@ export interface RunSettings {
   readonly network: NetworkKind['name']
   /** The user's node settings, merged into the configuration of each node. */
   readonly nodeOptions: Readonly<Record<string, unknown>>
+  /** The first of the run's ports. Default: any free ones. */
+  readonly port?: number
+  /** Whether each node runs in a service, together with its clients. */
+  readonly embedded?: boolean
+  /** The user's commands, which take the place of a workload. */
+  readonly application?: ApplicationSettings
+}
+
+export interface ApplicationSettings {
+  readonly run: readonly string[]
+  readonly check: string
+}
+
+/** A user's command as it fared in the run. */
+export interface CommandRecord {
+  /** `run-1`, `run-2`, … or `check`. */
+  readonly name: string
+  readonly command: string
+  readonly starts: number
+  readonly kills: number
+  /** How often the command ended by itself, other than with exit code 0. */
+  readonly failures: number
+  readonly lines: readonly OutputLine[]
+}
+
+export interface OutputLine {
+  readonly time: number
+  readonly text: string
+  /** Whether the runner wrote the line, and not the command. */
+  readonly isNote: boolean
 }
 
 export interface Versions {
@@ -125,4 +155,5 @@ export interface RunResult {
   /** Totals of the whole run from links, processes and the admin interface: elections, bytesDropped, kills, … */
   readonly evidence: Totals
   readonly nodes: readonly string[]
+  readonly commands?: readonly CommandRecord[] | undefined
 }

@@ -1,5 +1,6 @@
 /** The functions of the cluster that a run uses, besides those for faults. */
 
+import type { ChildProcess } from 'node:child_process'
 import type { NetworkKind } from '../cluster/networks.ts'
 import type { FaultTarget, LaunchNeeds, Totals } from '../nemesis.ts'
 import type { Random } from '../random.ts'
@@ -17,6 +18,8 @@ export interface RunCluster extends FaultTarget {
   readonly crashes: readonly Crash[]
   /** The callback through which a fault kills a worker process. */
   onWorkerKill: (random: number) => Promise<number>
+  /** The node's process, while it runs. */
+  processOf(node: string): ChildProcess | undefined
   /** Calls `listener` several times a second with the state that the nodes report. Returns an unsubscribe function. */
   watch(listener: (seen: ClusterSeen) => void): () => void
   /** Totals since the start from links, processes and nodes: `elections`, `bytesDropped`, … */
@@ -57,6 +60,9 @@ export interface ClusterNeeds {
   readonly folder: string
   readonly bin: string
   readonly network: NetworkKind['name']
+  readonly basePort: number | undefined
+  readonly hasAdapterProxies: boolean
+  readonly embedded: boolean | undefined
   readonly launch: LaunchNeeds
   readonly nodeOptions: Readonly<Record<string, unknown>>
   readonly random: Random

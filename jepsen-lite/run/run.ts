@@ -2,13 +2,19 @@
  * One run, from the start of a cluster to the verdict: start, setup, operations under faults, heal, drain, agreement,
  * check. If a step fails, the recorded history is still checked, and the verdict names the steps that were not reached.
  */
+import { mkdirSync } from 'node:fs'
 import path from 'node:path'
 import { connect } from '../../client/index.ts'
+import { Application } from '../application/application.ts'
+import { environmentOf } from '../application/environment.ts'
+import { probeModule } from '../application/probe.ts'
 import { undecodables } from '../check/deliveries.ts'
+import { HostPool } from '../hosts/host-pool.ts'
 import type { LaunchNeeds } from '../nemesis.ts'
 import type { RunOptions } from '../options.ts'
 import { type Random, seeded } from '../random.ts'
-import { WorkerPool } from '../workers/pool.ts'
+import { type ClientPool, WorkerPool } from '../workers/pool.ts'
+import type { WorkerOptions } from '../workers/worker-process.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { closeClients } from './closing.ts'
 import { countsOf, shortfallsOf } from './coverage.ts'
@@ -79,6 +85,11 @@ class Run {
   #faults: Faults | undefined
   #outage: Outage | undefined
   #cluster: RunCluster | undefined
+  #application: Application | undefined
+  /** The result of the user's check, once it has run. */
+  #checked: CheckResult | undefined
+  /** Ends the run early: after Ctrl-C, or when a user's command fails before any fault. */
+  readonly #ended = new AbortController()
 
   constructor(options: RunOptions, hooks: RunHooks) {
     this.#options = options
@@ -91,6 +102,8 @@ class Run {
       (event) => file.add(event),
     )
     this.#progress = new Progress(hooks.terminal, () => this.#state())
+    if (hooks.stopped.aborted) this.#ended.abort()
+    hooks.stopped.addEventListener('abort', () => this.#ended.abort())
   }
 
   async run(): Promise<RunResult> {
@@ -117,6 +130,7 @@ class Run {
         watch: this.#watch,
         evidence: cluster.evidence(),
         nodes: cluster.nodes,
+        commands: this.#application?.records,
       }
     } finally {
       this.#progress.stop()
@@ -131,10 +145,12 @@ class Run {
     const unwatch = cluster.watch((seen) => this.#recordSample(seen))
     try {
       const pool = await this.#during('setup', () => this.#setUp(cluster))
-      cluster.onWorkerKill = (random) => pool.kill(random)
+      cluster.onWorkerKill = (random) => this.#application?.kill() ?? pool.kill(random)
       try {
         await this.#operate(cluster, pool)
+        await this.#checkApplication()
       } finally {
+        await this.#application?.stop()
         await pool.stop()
         for (const failure of pool.failures) this.#add('thrown', failure)
       }
@@ -146,7 +162,7 @@ class Run {
     }
   }
 
-  async #setUp(cluster: RunCluster): Promise<WorkerPool> {
+  async #setUp(cluster: RunCluster): Promise<ClientPool> {
     const { workload, settings } = this.#options
     const { concurrency } = settings
     const { adapterUrls } = cluster
@@ -157,23 +173,41 @@ class Run {
     } finally {
       await client.close()
     }
-    const { workloadModule: module, execArgv } = this.#hooks
-    return WorkerPool.start({
-      workers: Math.min(concurrency, WORKERS_MAX),
-      begin: {
-        type: 'begin',
-        module,
-        workload: workload.name,
-        connectOptions,
-        adapterUrls,
-        concurrency,
-      },
+    const { workloadModule, execArgv } = this.#hooks
+    const module = settings.application ? probeModule : workloadModule
+    const clients: WorkerOptions = {
+      begin: { type: 'begin', module, workload: workload.name, connectOptions, adapterUrls, concurrency },
       execArgv,
       emitted: (name, f, value, at) => this.#recorder.emit(name, f, value, at - Number(this.#beganNs)),
-    })
+    }
+    if (settings.embedded) return new HostPool(cluster, clients)
+    return WorkerPool.start({ workers: Math.min(concurrency, WORKERS_MAX), ...clients })
   }
 
-  async #operate(cluster: RunCluster, pool: WorkerPool): Promise<void> {
+  #startApplication(cluster: RunCluster): void {
+    const { application } = this.#options.settings
+    if (application === undefined) return
+    const { folder } = this.#hooks
+    const directory = path.join(folder, 'application')
+    mkdirSync(directory)
+    const onFailure = (what: string) => {
+      const hasMetFault = this.#faults!.active.length + this.#faults!.windows.length > 0
+      if (hasMetFault || this.#ended.signal.aborted) return
+      this.#shortcomings.push(`${what} before any fault`)
+      this.#ended.abort()
+    }
+    const env = environmentOf(cluster, directory)
+    this.#application = new Application({ ...application, folder, env, now: () => this.#nowNs(), onFailure })
+  }
+
+  /** After an early end, or with a cluster that has not healed, the check would fail for no fault of the application. */
+  async #checkApplication(): Promise<void> {
+    const { signal } = this.#ended
+    if (this.#application === undefined || signal.aborted || this.#shortcomings.length > 0) return
+    this.#checked = await this.#during('check', () => this.#application!.check(signal))
+  }
+
+  async #operate(cluster: RunCluster, pool: ClientPool): Promise<void> {
     const { workload, nemeses, settings } = this.#options
     const { concurrency, rate, seconds, sizes } = settings
     const now = () => this.#nowNs() / 1e6
@@ -193,6 +227,7 @@ class Run {
     this.#faults = faults
     try {
       await slots.open(OPEN_MS)
+      this.#startApplication(cluster)
       slots.start()
       try {
         await this.#during('faults', () => this.#underFaults(faults))
@@ -200,13 +235,14 @@ class Run {
       } finally {
         await slots.stop()
       }
+      if (this.#application !== undefined && this.#ended.signal.aborted) return
       await this.#during('drain', () => this.#drain(slots, pool))
     } finally {
       for (const hung of slots.hung) this.#add('hung', hung)
     }
   }
 
-  async #drain(slots: Slots, pool: WorkerPool): Promise<void> {
+  async #drain(slots: Slots, pool: ClientPool): Promise<void> {
     const undrained = await slots.drain(DRAIN_MS)
     if (undrained > 0) this.#shortcomings.push(`${undrained} slots were not drained within ${DRAIN_MS} ms`)
     for (const call of await closeClients(slots, pool, SETTLE_MS)) {
@@ -225,7 +261,7 @@ class Run {
       now: () => this.#nowNs(),
     }
     this.#faultsBeganNs = this.#nowNs()
-    this.#outage = await faults.run(stopped, {
+    this.#outage = await faults.run(this.#ended.signal, {
       durationMs: settings.seconds * 1000,
       recover: (signal) => awaitRecovery(recovery, signal),
     })
@@ -271,7 +307,7 @@ class Run {
     const { workload, settings } = this.#options
     const { events } = this.#recorder
     try {
-      return workload.check(events, { concurrency: settings.concurrency, nodes: cluster.nodes.length })
+      return this.#checked ?? workload.check(events, { concurrency: settings.concurrency, nodes: cluster.nodes.length })
     } catch (error) {
       return { valid: 'unknown', anomalies: [], counts: {}, reason: textOf(error) }
     }
@@ -279,14 +315,15 @@ class Run {
 
   #needs(): ClusterNeeds {
     const { workload, nemeses, settings } = this.#options
-    const { nodes, bin, network } = settings
+    const { nodes, bin, network, port, embedded, application } = settings
     const launch = {
       ...launchOf(nemeses.map((nemesis) => nemesis.launch ?? {})),
       ...(workload.usesBucket && { objectStore: true }),
     }
     const nodeOptions = { ...launch.nodeOptions, ...workload.nodeOptions, ...settings.nodeOptions }
     const { folder } = this.#hooks
-    return { nodes, folder, bin, network, launch, nodeOptions, random: this.#random.fork('cluster') }
+    const place = { folder, network, basePort: port, hasAdapterProxies: application !== undefined }
+    return { nodes, bin, embedded, ...place, launch, nodeOptions, random: this.#random.fork('cluster') }
   }
 
   async #during<T>(phase: PhaseName, work: () => Promise<T>): Promise<T> {

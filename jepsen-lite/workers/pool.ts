@@ -29,6 +29,9 @@ const POLL_MS = 50
 /** After this many failures no worker is started again, since it may not be able to start at all. */
 const FAILURES_MAX = 10
 
+/** The processes that run the clients: workers, or the hosts of embedded nodes. */
+export type ClientPool = Pick<WorkerPool, 'open' | 'kill' | 'hanging' | 'stop' | 'failures'>
+
 export class WorkerPool {
   readonly #options: PoolOptions
   readonly #workers: WorkerProcess[]
@@ -93,16 +96,8 @@ export class WorkerPool {
    * Resolves with the calls that are open now (see WorkerProcess.openCalls) and are still open after `withinMs`,
    * although their workers live. Resolves earlier if none is left.
    */
-  async hanging(withinMs: number): Promise<readonly string[]> {
-    const openCalls = () => this.#workers.flatMap((worker) => worker.openCalls)
-    const lateMs = performance.now() + withinMs
-    let left = openCalls()
-    while (left.length > 0 && performance.now() < lateMs) {
-      await sleep(POLL_MS)
-      const open = new Set(openCalls())
-      left = left.filter((call) => open.has(call))
-    }
-    return left
+  hanging(withinMs: number): Promise<readonly string[]> {
+    return hangingIn(() => this.#workers, withinMs)
   }
 
   /** Ends all workers. Does not close their clients first. */
@@ -123,4 +118,17 @@ export class WorkerPool {
     if (this.#isStopped || this.#failures.length >= FAILURES_MAX) return
     this.#workers[index] = this.#start(index)
   }
+}
+
+/** See `WorkerPool.hanging`. */
+export async function hangingIn(workers: () => readonly WorkerProcess[], withinMs: number): Promise<readonly string[]> {
+  const openCalls = () => workers().flatMap((worker) => worker.openCalls)
+  const lateMs = performance.now() + withinMs
+  let left = openCalls()
+  while (left.length > 0 && performance.now() < lateMs) {
+    await sleep(POLL_MS)
+    const open = new Set(openCalls())
+    left = left.filter((call) => open.has(call))
+  }
+  return left
 }

@@ -44,12 +44,14 @@ export class WorkerProcess {
   #isEndWanted = false
   #thrown: string | undefined
 
-  constructor(options: WorkerOptions) {
+  /** Starts a worker, unless `host` is a running process that serves clients. */
+  constructor(options: WorkerOptions, host?: ChildProcess) {
     this.#options = options
-    this.#child = fork(program, { execArgv: [...options.execArgv], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
+    this.#child =
+      host ?? fork(program, { execArgv: [...options.execArgv], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
     this.#child.on('message', (message) => this.#onMessage(message as FromWorker))
     // The worker's last messages may arrive after its exit event, so also wait for its IPC channel to close.
-    const silent = new Promise((resolve) => this.#child.once('disconnect', resolve))
+    const silent = this.#child.connected && new Promise((resolve) => this.#child.once('disconnect', resolve))
     const exited = new Promise((resolve) => this.#child.once('exit', resolve))
     this.ended = Promise.all([silent, exited]).then(() => this.#end())
     this.#send(options.begin)
@@ -66,6 +68,11 @@ export class WorkerProcess {
   get openCalls(): readonly string[] {
     const closes = [...this.#waiting.keys()].filter((key) => key.startsWith(CLOSED))
     return [...closes.map((key) => `close of process${key.slice(CLOSED.length)}`), ...this.#calls.all]
+  }
+
+  /** The error that a workload has let through, if any. */
+  get thrown(): string | undefined {
+    return this.#thrown
   }
 
   /** Why the process crashed; undefined while it runs, and after a requested exit. */

@@ -31,6 +31,7 @@ export const adapters: Workload = {
   rate: 90,
   minSuccesses: { publish: 60, 'kafka.commit': 5, 'kafka.records': 10, 'redis.settled': 20, 'sqs.settled': 20 },
   livenessOperation: PUBLISH,
+  needsSockets: true,
   nodeOptions: Object.assign({}, ...PARTS.map(({ workload }) => workload.nodeOptions)),
 
   async setup(context) {

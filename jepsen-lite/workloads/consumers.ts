@@ -47,6 +47,7 @@ export const consumers: Workload = {
   rate: 150,
   minSuccesses: { publish: 200, settled: 200, own: 5, away: 5 },
   livenessOperation: 'publish',
+  needsSockets: true,
   hasMixedSizes: true,
   nodeOptions: { sessionLeaseMs: SESSION_LEASE_MS, detachGraceMs: DETACH_GRACE_MS },
 

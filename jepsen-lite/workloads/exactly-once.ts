@@ -5,7 +5,7 @@
  * the client stays disconnected until its session has expired. check/exactly-once.ts checks the history.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Client } from '../../client/index.ts'
+import { type Client, connect } from '../../client/index.ts'
 import { checkExactlyOnce } from '../check/exactly-once.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
@@ -41,6 +41,7 @@ export const exactlyOnce: Workload = {
   rate: 60,
   minSuccesses: { publish: 100, settled: 200, cut: 30 },
   livenessOperation: 'publish',
+  needsSockets: true,
   hasMixedSizes: true,
   nodeOptions: { sessionLeaseMs: SESSION_LEASE_MS },
 
@@ -59,7 +60,7 @@ export const exactlyOnce: Workload = {
     })
     const options = { servers: relay.urls, publishTimeoutMs: PUBLISH_TIMEOUT_MS, reconnect: RECONNECT }
     try {
-      const [steady, cut] = await connectAll(connectOptions, { ...connectOptions, ...options })
+      const [steady, cut] = await connectAll(connect({ ...connectOptions }), connect({ ...connectOptions, ...options }))
       return new ExactlyOnceClient(steady, cut, relay, context)
     } catch (error) {
       relay.close()

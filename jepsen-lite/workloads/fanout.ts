@@ -3,12 +3,13 @@
  * queues are bound for the whole run, by patterns of every kind, and one of them by three patterns that match the same
  * topic. Others are bound and unbound all the time. check/fanout.ts checks the history.
  */
-import { type Client, connect, type Message } from '../../client/index.ts'
+import type { Client, Message } from '../../client/index.ts'
 import { checkFanout } from '../check/fanout.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
@@ -52,7 +53,7 @@ export const fanout: Workload = {
   generator,
 
   async open(context) {
-    const client = await connect({ ...context.connectOptions })
+    const client = await connectClient(context)
     try {
       await client.queue(own(context.process)).declare()
       return new FanoutClient(client, context)

@@ -7,12 +7,13 @@
  * new session. The former consumer may still exist then, and could return messages that it never handled. So the queues
  * have a single active consumer.
  */
-import { type Client, connect, type Message } from '../../client/index.ts'
+import type { Client, Message } from '../../client/index.ts'
 import { checkFifo } from '../check/fifo.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf, completionOfBurst, type MessageOutcome } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
@@ -46,7 +47,7 @@ export const fifo: Workload = {
   generator,
 
   async open(context) {
-    return new FifoClient(await connect({ ...context.connectOptions }), context)
+    return new FifoClient(await connectClient(context), context)
   },
 
   check: (history, { concurrency }) => checkFifo(history, concurrency),

@@ -11,7 +11,7 @@ import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { Workload } from '../workload.ts'
-import { connectAll, declareAll } from './clients.ts'
+import { connectClient, declareAll } from './clients.ts'
 import { DRAIN, Drainer } from './draining.ts'
 
 const QUEUES = ['flows.roots', 'flows.branches', 'flows.leaves']
@@ -62,8 +62,8 @@ export const flows: Workload = {
   },
 
   async open(context) {
-    const { connectOptions, emit, process } = context
-    const [client] = await connectAll(connectOptions)
+    const { emit, process } = context
+    const client = await connectClient(context)
     const record = (f: string, value: Json) => emit(`${process} worker`, f, value)
     try {
       const options = { prefetch: 20, concurrency: 20 }

@@ -4,12 +4,13 @@
  * check/fifo-queue.ts checks it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, connect, MeshError, type Message, type Queue } from '../../client/index.ts'
+import { type Client, MeshError, type Message, type Queue } from '../../client/index.ts'
 import { checkFifoQueues } from '../check/fifo-queue.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import { connectClient } from './clients.ts'
 
 /** The number of slots that share a queue. */
 const SHARE = 4
@@ -45,9 +46,10 @@ export const linearizable: Workload = {
 
   generator,
 
-  async open({ connectOptions, slot }) {
+  async open({ connectOptions, node, slot }) {
     const all = [connectOptions.servers].flat()
-    return new LinearizableClient(await connect({ ...connectOptions, servers: isReader(slot) ? all.slice(0, 1) : all }))
+    const servers = isReader(slot) ? all.slice(0, 1) : all
+    return new LinearizableClient(await connectClient({ connectOptions: { ...connectOptions, servers }, node }))
   },
 
   check: (history) => checkFifoQueues(history),

@@ -8,7 +8,7 @@ import { checkLink, type LinkDrain } from '../check/link/check.ts'
 import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, Workload, WorkloadClient } from '../workload.ts'
-import { connectAll } from './clients.ts'
+import { connectAll, connectClient } from './clients.ts'
 import { DRAIN } from './draining.ts'
 import { slotsOf } from './slots.ts'
 
@@ -47,7 +47,7 @@ export const link: Workload = {
   },
 
   open: async (context) =>
-    new LinkClient(...(await connectAll(context.connectOptions, context.connectOptions)), context),
+    new LinkClient(...(await connectAll(connectClient(context), connectClient(context))), context),
   check: checkLink,
 }
 

@@ -3,12 +3,13 @@
  * and none may be unexpected. Half of the processes consume by a subscription, the others call `receive` occasionally.
  * Some messages are large, and some are nacked at their first attempt. check/accounting.ts checks the history.
  */
-import { type Client, connect, MeshError, type Message } from '../../client/index.ts'
+import { type Client, MeshError, type Message } from '../../client/index.ts'
 import { checkAccounting } from '../check/accounting.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { inspect, padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
@@ -47,7 +48,7 @@ export const queue: Workload = {
   generator,
 
   async open(context) {
-    return new QueueClient(await connect({ ...context.connectOptions }), context)
+    return new QueueClient(await connectClient(context), context)
   },
 
   check: (history, { concurrency }) => checkAccounting(history, { concurrency }),

@@ -20,6 +20,7 @@ import type {
   Workload,
   WorkloadClient,
 } from '../workload.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN } from './draining.ts'
 import { type Body, inspect, padded } from './padding.ts'
 
@@ -57,7 +58,7 @@ export const requestReply: Workload = {
   generator,
 
   async open(context) {
-    const client = await connect({ ...context.connectOptions })
+    const client = await connectClient(context)
     try {
       const responder = new Responders(client, context)
       await responder.listen(COMMON)

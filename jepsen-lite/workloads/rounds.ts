@@ -10,7 +10,7 @@ import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, WorkloadClient } from '../workload.ts'
-import { connectAll } from './clients.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN } from './draining.ts'
 import { type Inspection, inspect, padded } from './padding.ts'
 
@@ -81,7 +81,7 @@ export class RoundsClient implements WorkloadClient {
   }
 
   static async open(context: ClientContext, options: RoundsOptions): Promise<RoundsClient> {
-    const [client] = await connectAll(context.connectOptions)
+    const client = await connectClient(context)
     const made = new RoundsClient(client, context, options)
     for (const queue of options.queues) {
       const handler = (message: Message) => made.#handle(queue, message)

@@ -4,12 +4,13 @@
  * some always run, even after a clock has jumped ahead and back. check/schedules.ts checks the history.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, connect, type MissedPolicy, type Schedule } from '../../client/index.ts'
+import type { Client, MissedPolicy, Schedule } from '../../client/index.ts'
 import { fields } from '../check/operations.ts'
 import { checkSchedules, type Definition } from '../check/schedules.ts'
 import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN, Drainer } from './draining.ts'
 import { padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
@@ -42,7 +43,7 @@ export const schedules: Workload = {
   },
 
   generator,
-  open: async (context) => new SchedulesClient(await connect({ ...context.connectOptions }), context),
+  open: async (context) => new SchedulesClient(await connectClient(context), context),
   check: checkSchedules,
 }
 

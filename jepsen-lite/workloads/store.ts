@@ -7,11 +7,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type Client, connect, MeshError, type Store } from '../../client/index.ts'
+import { type Client, MeshError, type Store } from '../../client/index.ts'
 import { type Call, checkStore, type Entry, VALUE_STEP } from '../check/store.ts'
 import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import { connectClient } from './clients.ts'
 import { DRAIN } from './draining.ts'
 
 const STORE = 'registers'
@@ -42,7 +43,7 @@ export const store: Workload = {
   },
 
   generator,
-  open: async (context) => new StoreClient(await connect({ ...context.connectOptions }), context),
+  open: async (context) => new StoreClient(await connectClient(context), context),
   check: checkStore,
 }
 

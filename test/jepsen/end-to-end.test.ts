@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Event } from '../../jepsen-lite/history.ts'
 import { CliProcess, program } from '../cli/run-cli.ts'
 import { eventually } from '../support/eventually.ts'
+import { isAlive } from './application/is-alive.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 let results = ''
@@ -22,7 +23,8 @@ function start(name: string, ...args: string[]) {
   const place = path.join(results, name)
   const environment = { NODE_OPTIONS: '--import tsx' }
   const main = path.join(root, 'node/cli/main.ts')
-  const run = new CliProcess(['chaos', '--results', place, '--bin', program, ...args], environment, main)
+  const bin = args.includes('--embedded') ? [] : ['--bin', program]
+  const run = new CliProcess(['chaos', '--results', place, ...bin, ...args], environment, main)
   return { run, place }
 }
 
@@ -110,5 +112,83 @@ describe('a whole run', { timeout: 120_000 }, () => {
     const { code, output } = await chaos('list', '--list')
     expect(code).toBe(0)
     for (const name of ['queue', 'kill', 'partition']) expect(output).toMatch(new RegExp(`^ {2}${name} +\\S`, 'm'))
+  })
+})
+
+describe("a run of the user's application", { timeout: 180_000 }, () => {
+  const example = (name: string) => `node ${JSON.stringify(path.join(root, 'examples/chaos', name))}`
+  const shopWith = (billing: string) => [
+    ...['--run', example('shop.js'), '--run', example(billing), '--check', example('verify.js')],
+    ...['--nemesis', 'clients', '--seconds', '20', '--seed', '1'],
+  ]
+
+  it('catches the consumer of the example that is not idempotent', async () => {
+    const { code, output, folder } = await chaos('billing', ...shopWith('billing.js'))
+    expect({ code, output }).toMatchObject({ code: 1, output: expect.stringMatching(/order \d+ was charged again/) })
+    expect(readFileSync(path.join(folder!, 'report.html'), 'utf8')).toMatch(/killed by a fault.*is delivered again/s)
+  })
+
+  it('passes its repair, under the same redeliveries', async () => {
+    const { code, output, folder } = await chaos('repair', ...shopWith('billing-idempotent.js'))
+    expect({ code, output }).toMatchObject({ code: 0, output: expect.stringContaining('was charged once') })
+    expect(readFileSync(path.join(folder!, 'run-2.log'), 'utf8')).toContain('is delivered again')
+  })
+
+  it('is unknown, and not checked, if a command fails before any fault', async () => {
+    const flags = ['--run', 'echo no database; exit 4', '--check', 'true', '--nemesis', 'none', '--seconds', '600']
+    const { code, output, folder } = await chaos('broken', ...flags, '--nodes', '1')
+    expect(code).toBe(2)
+    expect(output).toMatch(/run-1 ended with exit code 4 before any fault.*output of run-1:\n {2}no database/s)
+    expect(existsSync(path.join(folder!, 'check.log'))).toBe(false)
+  })
+
+  it.each(['SIGINT', 'SIGKILL'] as const)('leaves no process of a command after %s', async (signal) => {
+    const file = path.join(results, `${signal}.pid`)
+    const command = `sleep 600 & echo $! > "${file}.new"; mv "${file}.new" "${file}"; wait`
+    const { run } = start(
+      signal,
+      '--run',
+      command,
+      '--check',
+      'true',
+      '--seconds',
+      '600',
+      '--nemesis',
+      'none',
+      '--nodes',
+      '1',
+    )
+    await run.printed(/ s left/)
+    await eventually(() => existsSync(file), { what: 'the command runs' })
+    const pid = Number(readFileSync(file, 'utf8'))
+    expect(isAlive(pid)).toBe(true)
+    run.child.kill(signal)
+    expect((await run.ended()).code).toBe(signal === 'SIGINT' ? 2 : null)
+    await eventually(() => !isAlive(pid), { what: 'its child has ended' })
+  })
+
+  it.each([
+    [['--run', 'true'], '--run needs --check'],
+    [['--check', 'true'], '--check needs --run'],
+    [['--run', ' ', '--check', 'true'], 'must not be empty'],
+    [['--run', 'true', '--check', 'true', '--workload', 'fifo'], "cannot be used with option '--workload"],
+    [['--port', '65530'], 'the run needs the ports 65530 to 65553, but the highest is 65535\n'],
+  ])('is refused with %j', async (flags, message) => {
+    const { code, stderr } = await start('refused', ...flags).run.ended()
+    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining(message) })
+  })
+})
+
+describe('a run with embedded nodes', { timeout: 120_000 }, () => {
+  it("has clients in the hosts, so a block delays their calls, and not the host's node", async () => {
+    const flags = ['--embedded', '--nodes', '1', '--nemesis', 'block', '--seconds', '8', '--seed', '1', '--rate', '100']
+    const { output, folder } = await chaos('embedded', ...flags)
+    const { anomalies, bite, command, operations } = JSON.parse(
+      readFileSync(path.join(folder!, 'results.json'), 'utf8'),
+    )
+    expect(anomalies, output).toEqual([])
+    expect(bite[0].done.nodesAnswering).toBeGreaterThan(0)
+    expect(operations.find(({ f }: { f: string }) => f === 'publish').latencyMs.max).toBeGreaterThan(400)
+    expect(command).toContain('chaos --embedded ')
   })
 })

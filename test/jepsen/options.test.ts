@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { NetworkKind } from '../../jepsen-lite/cluster/networks.ts'
+import { nemeses } from '../../jepsen-lite/nemeses/index.ts'
 import type { Nemesis } from '../../jepsen-lite/nemesis.ts'
 import { type GivenOptions, runOptionsOf, UsageError } from '../../jepsen-lite/options.ts'
 import { workloads } from '../../jepsen-lite/workloads/index.ts'
@@ -82,10 +83,20 @@ describe('the options of a run', () => {
   })
 
   it.each([
+    ['block', false, 'it needs --embedded'],
+    ['lost-writes', true, 'does not load the shim'],
+    ['members', true, "use 'join'"],
+  ])('refuse %s if embedded is %s', async (nemesis, embedded, why) => {
+    await expect(runOptionsOf({ ...given, nemesis, embedded }, { workloads, nemeses })).rejects.toThrow(why)
+  })
+
+  it.each([
     [{ workload: 'nothing' }, "there is no workload 'nothing'"],
     [{ nemesis: 'kill,flood' }, "there is no nemesis 'flood'"],
     [{ nemesis: 'kill,tc' }, 'tc is not available here: needs root'],
     [{ nemesis: 'kill,late' }, 'late is not available here: it cannot delay packets'],
+    [{ embedded: true, workload: 'kafka' }, "the workload 'kafka' needs sockets"],
+    [{ port: 7400, network: 'namespaces' }, "--port needs the network 'proxies'"],
     [{ sizes: 'huge' }, "--sizes must be default or mixed, not 'huge'"],
     [{ workload: 'linearizable', sizes: 'mixed' }, "the workload 'linearizable' has no large bodies"],
     [{ network: 'pigeons' }, "there is no network 'pigeons': see --list"],

@@ -229,7 +229,7 @@ export const areas: readonly Area[] = [
     },
   ),
   {
-    // The nodes are a black box here: jepsen-lite only uses the SDK, the CLI, HTTP and the adapters' protocols.
+    // The nodes are a black box here: jepsen-lite only uses the SDK, startNode, the CLI, HTTP and the adapters' protocols.
     name: 'jepsen-lite',
     folder: 'jepsen-lite',
     may: ['client'],
@@ -237,6 +237,7 @@ export const areas: readonly Area[] = [
     files: {
       'node/base/text-file.ts': ['jepsen-lite/cli.ts'],
       'node/base/shell-word.ts': ['jepsen-lite/report/command.ts'],
+      'node/index.ts': ['jepsen-lite/hosts/host.ts'],
       ...Object.fromEntries(
         [
           'node/record-batches/bytes.ts',

@@ -16,6 +16,8 @@ export interface LinkPlan {
   readonly to: string
   /** The port at which `from` reaches `to`. */
   readonly port: number
+  /** The address of the adapter that the link leads to. Default: the link leads to the node's own port. */
+  readonly adapter?: string
 }
 
 export class ClusterLinks implements Links {
@@ -23,9 +25,10 @@ export class ClusterLinks implements Links {
   readonly #directions = new Map<string, Direction>()
   readonly #proxies: LinkProxy[]
 
+  /** `targets` has the ports of nodes by their ids, and those of adapters by their addresses. */
   constructor(plans: readonly LinkPlan[], targets: ReadonlyMap<string, Target>, random: Random) {
-    this.#proxies = plans.map(({ from, to, port }) => {
-      const target = targets.get(to)
+    this.#proxies = plans.map(({ from, to, port, adapter }) => {
+      const target = targets.get(adapter ?? to)
       if (target === undefined) throw new Error(`no node ${to}`)
       return new LinkProxy(port, target, this.#open(from, to, random), this.#open(to, from, random))
     })

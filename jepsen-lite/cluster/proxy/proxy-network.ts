@@ -3,15 +3,12 @@
  * privileges and runs on every system.
  */
 import type { Random } from '../../random.ts'
-import { type Layout, layOut } from '../layout.ts'
+import { type Layout, layOut, type Place } from '../layout.ts'
 import type { Network } from '../network.ts'
 import { ClusterLinks } from './links.ts'
 import { Target } from './target.ts'
 
-export interface ProxyNetworkOptions {
-  readonly folder: string
-  readonly nodes: number
-  readonly basePort?: number
+export interface ProxyNetworkOptions extends Place {
   readonly random: Random
 }
 
@@ -22,15 +19,19 @@ export class ProxyNetwork implements Network {
   readonly #releasePorts: () => void
   readonly #targets: ReadonlyMap<string, Target>
 
-  static async open({ folder, nodes, basePort, random }: ProxyNetworkOptions): Promise<ProxyNetwork> {
-    const { layout, release } = await layOut(folder, nodes, basePort)
+  static async open({ random, ...place }: ProxyNetworkOptions): Promise<ProxyNetwork> {
+    const { layout, release } = await layOut(place)
     return new ProxyNetwork(layout, release, random)
   }
 
   private constructor(layout: Layout, releasePorts: () => void, random: Random) {
     this.layout = layout
     this.#releasePorts = releasePorts
-    this.#targets = new Map(layout.nodes.map(({ id, port }) => [id, new Target(port)]))
+    const adapters = layout.links.flatMap(({ adapter }) => adapter ?? [])
+    this.#targets = new Map([
+      ...layout.nodes.map(({ id, port }) => [id, new Target(port)] as const),
+      ...adapters.map((address) => [address, new Target(Number(address.split(':')[1]))] as const),
+    ])
     this.links = new ClusterLinks(layout.links, this.#targets, random)
   }
 
@@ -43,7 +44,8 @@ export class ProxyNetwork implements Network {
   }
 
   nodeEnded(node: string): void {
-    void this.#targets.get(node)?.check()
+    const adapters = this.layout.links.flatMap(({ to, adapter }) => (to === node && adapter) || [])
+    for (const name of [node, ...adapters]) void this.#targets.get(name)?.check()
   }
 
   close(): void {

@@ -10,6 +10,7 @@ import { type OperationStats, statsOf } from '../stats.ts'
 import { electionsOf, endOfFaults, type Lane, type Leadership, lanesOf, leadershipsOf, spanOfRun } from '../windows.ts'
 import { ANOMALIES_MAX, anomalies } from './anomalies.ts'
 import { BUCKETS, type Buckets, bucketsOf } from './buckets.ts'
+import { commands } from './commands.ts'
 import { count, duration, plural, shorten } from './format.ts'
 import { electionLane, faultLanes, nodeLanes, phases, shades, timeAxis } from './lanes.ts'
 import { html, jsonScript, Markup } from './markup.ts'
@@ -59,6 +60,7 @@ export function reportPage(result: RunResult): string {
 <header>${verdict(view)}${tiles(view)}</header>
 <main id="main">
 ${anomalies(result.verdict.anomalies, { history: result.history, operations, faults: result.faults, run: view.scale })}
+${commands(result, view.scale.from)}
 ${timeline(view)}
 ${tables(view)}
 </main><script>${new Markup(script)}</script></body></html>
@@ -84,12 +86,13 @@ const VERDICTS = {
 
 function verdict({ result }: View): Markup {
   const { settings, verdict: found, versions, startedAt } = result
-  const { word, mark, kind, says } = VERDICTS[String(found.valid) as keyof typeof VERDICTS]
+  const { word, mark, kind, ...general } = VERDICTS[String(found.valid) as keyof typeof VERDICTS]
+  const says = settings.application && found.valid === true ? 'Your check passed.' : general.says
   const reasons = found.reasons.slice(0, REASONS_MAX).map((reason) => html`<li>${shorten(reason, 1000)}</li>`)
   const left = found.reasons.length - reasons.length
   return html`<section class="verdict ${kind}"><h1><span class="mark" aria-hidden="true">${mark}</span>${word}</h1>
 <p>${says}${found.valid === true && (settings.nemeses.length > 0 ? ' The faults took effect.' : ' There were no faults.')}</p>${reasons.length > 0 && html`<ul>${reasons}${left > 0 && html`<li>and ${left} more</li>`}</ul>`}
-<p class="what">Workload <b>${settings.workload}</b> under <b>${settings.nemeses.join(', ') || 'no faults'}</b>, ${settings.seconds} s, ${plural(settings.nodes, 'node')}, seed <b>${settings.seed}</b>; meshmq ${versions.meshmq}${versions.commit !== undefined && ` (${versions.commit.slice(0, 16)})`}, ${startedAt}</p></section>`
+<p class="what">Workload <b>${settings.workload}</b> under <b>${settings.nemeses.join(', ') || 'no faults'}</b>, ${settings.seconds} s, ${plural(settings.nodes, settings.embedded ? 'embedded node' : 'node')}, seed <b>${settings.seed}</b>; meshmq ${versions.meshmq}${versions.commit !== undefined && ` (${versions.commit.slice(0, 16)})`}, ${startedAt}</p></section>`
 }
 
 function tiles({ result, operations, stats, scale }: View): Markup {

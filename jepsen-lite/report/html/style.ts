@@ -85,6 +85,7 @@ figure figcaption{font-size:.8rem;color:var(--muted);margin-bottom:4px}
 .kind{display:inline-block;background:var(--bad);color:var(--card);border-radius:3px;padding:0 7px;font-size:.8rem;font-weight:600;margin-right:4px}
 .kinds{padding-left:1.2rem;margin:.2rem 0 .8rem}
 .events td{padding:2px 12px;font-size:.8rem}.events td.number{text-align:left}.events td:nth-child(5){min-width:15em}.events td b{font-weight:600}.events code{overflow-wrap:anywhere}
+.output{max-height:75vh;overflow-y:auto}.output code{white-space:pre-wrap}.output td{max-width:none}.output td:last-child{width:65%}
 tr.marked td{background:color-mix(in srgb,var(--bad) 13%,transparent);font-weight:600}
 tr.of-nemesis td{color:var(--muted);font-style:italic}tr.gap td{color:var(--muted);text-align:center}
 .type-fail,.error{color:var(--fail)}.type-info{color:var(--info)}

@@ -11,7 +11,7 @@ const FAULTS_MAX = 300
 const ERRORS_MAX = 20
 const WHAT_MAX = 240
 
-function table(caption: string, head: readonly string[], rows: readonly (readonly Content[])[]): Markup {
+export function table(caption: string, head: readonly string[], rows: readonly (readonly Content[])[]): Markup {
   const numeric = head.map((_, i) => i > 0 && rows.length > 0 && rows.every((row) => isNumber(row[i])))
   const kind = (i: number) => numeric[i] === true && html` class="number"`
   const header = head.map((name, i) => html`<th scope="col"${kind(i)}>${name}</th>`)
@@ -118,6 +118,7 @@ export function settingsTable({ settings, versions, startedAt, nodes }: RunResul
     ["the user's node settings", JSON.stringify(settings.nodeOptions)],
     ['program', settings.bin],
     ['network', settings.network],
+    ['nodes run', settings.embedded ? 'embedded in services' : 'standalone'],
     ['meshmq', `${versions.meshmq}${versions.commit === undefined ? '' : `, commit ${versions.commit}`}`],
     ['on', `Node ${versions.node}, ${versions.platform}`],
     ['started', startedAt],

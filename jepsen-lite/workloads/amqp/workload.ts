@@ -47,6 +47,7 @@ export const amqp: Workload = {
   rate: 100,
   minSuccesses: { publish: 200, deliver: 200, settled: 200, train: 5 },
   livenessOperation: 'publish',
+  needsSockets: true,
   hasMixedSizes: true,
   // Each node gets a port of its own.
   nodeOptions: { amqp: { listen: '127.0.0.1:0' } },

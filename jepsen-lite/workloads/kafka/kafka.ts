@@ -46,6 +46,7 @@ export const kafka: Workload = {
   rate: 50,
   minSuccesses: { produce: 60, commit: 15, abort: 5, records: 20, end: 5, committed: 5, create: 2 },
   livenessOperation: 'produce',
+  needsSockets: true,
   // Each node gets a port of its own.
   nodeOptions: { kafka: { listen: '127.0.0.1:0' }, redis: { listen: '127.0.0.1:0' } },
 

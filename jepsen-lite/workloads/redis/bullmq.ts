@@ -29,6 +29,7 @@ export const bullmq: Workload = {
   rate: 40,
   minSuccesses: { add: 60, completed: 30 },
   livenessOperation: 'add',
+  needsSockets: true,
   // Each node gets a port of its own.
   nodeOptions: { redis: { listen: '127.0.0.1:0' } },
 

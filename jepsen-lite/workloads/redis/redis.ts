@@ -43,6 +43,7 @@ export const redis: Workload = {
   rate: 120,
   minSuccesses: { xadd: 40, lpush: 20, multi: 40, incr: 40, get: 40, receive: 200, settled: 100 },
   livenessOperation: 'receive',
+  needsSockets: true,
   // Each node gets a port of its own.
   nodeOptions: { redis: { listen: '127.0.0.1:0' } },
 

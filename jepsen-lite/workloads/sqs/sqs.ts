@@ -52,6 +52,7 @@ export const sqs: Workload = {
   rate: 60,
   minSuccesses: { send: 60, deliver: 100, settled: 60, changed: 10 },
   livenessOperation: 'send',
+  needsSockets: true,
   // Each node gets a port of its own.
   nodeOptions: { sqs: { listen: '127.0.0.1:0' } },
 

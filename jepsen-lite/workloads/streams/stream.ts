@@ -18,6 +18,7 @@ import type { Completion, Json, Operation } from '../../history.ts'
 import type { Random } from '../../random.ts'
 import { completionOf } from '../../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../../workload.ts'
+import { connectClient } from '../clients.ts'
 import { DRAIN } from '../draining.ts'
 import { inspect, padded } from '../padding.ts'
 import { RecordingConsumer } from '../recording-consumer.ts'
@@ -74,7 +75,7 @@ export const stream: Workload = {
   generator,
 
   async open(context) {
-    const client = await connect({ ...context.connectOptions })
+    const client = await connectClient(context)
     try {
       const { partitions } = await client.stream(STREAM).stats()
       return new StreamClient(client, context, Math.max(0, partitions[0]!.next - FOLLOW_BACK))

@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 export function addChaosCommand(program: Command): void {
   program
     .command('chaos')
-    .description('run clusters under faults and check what clients observed (0 valid, 1 invalid, 2 unknown)')
+    .description('test a cluster, or your own application, under faults (0 valid, 1 invalid, 2 unknown)')
     .helpOption(false)
     .allowUnknownOption()
     .argument('[options...]', 'see `meshmq chaos --help`')

@@ -77,13 +77,13 @@ it("gives every node the proxies of the others, and the user's settings except t
 it('lets clients reach the nodes only through the proxies', async () => {
   const { clients } = cluster.links
   // A connected client knows all addresses that the nodes have sent.
-  await client.publish('somewhere', 'before')
+  await client.publish('somewhere', 'before', { requireQueue: false })
   const ends = await Promise.all(
     cluster.nodes.map((node) => cluster.links.impair(clients, node, { type: 'blackhole' })),
   )
   const before = cluster.links.bytesDropped
   let isPublished = false
-  const published = client.publish('somewhere', 'through').then(() => (isPublished = true))
+  const published = client.publish('somewhere', 'through', { requireQueue: false }).then(() => (isPublished = true))
   await eventually(() => cluster.links.bytesDropped > before, { what: 'the publish is lost' })
   expect(await cluster.ready('n1', 5_000)).toBe(true)
   expect(isPublished).toBe(false)
@@ -97,7 +97,7 @@ it('replaces a leader that the others receive nothing from, though no node knows
   const before = cluster.evidence()
   for (const other of othersOf(leader)) cluster.links.impair(leader, other, { type: 'blackhole' })
   await eventually(async () => (await leaderOf(cluster)) !== leader, { what: 'another one leads' })
-  await client.publish('somewhere', 'to the new leader')
+  await client.publish('somewhere', 'to the new leader', { requireQueue: false })
   await eventually(() => cluster.evidence().elections! > before.elections!, { what: 'the election is counted' })
   expect(cluster.evidence().bytesDropped).toBeGreaterThan(before.bytesDropped!)
   // The leader is cut off, not dead, so the others were not refused.

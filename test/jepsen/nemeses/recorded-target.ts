@@ -4,6 +4,8 @@ import type {
   ExpectedEnd,
   FaultTarget,
   FileFault,
+  HostAnswer,
+  HostRequest,
   Impairment,
   OwnEndings,
   Totals,
@@ -46,6 +48,8 @@ export class RecordedTarget implements FaultTarget {
   /** `onBreak` is called when the shim breaks files. `counters` gives the effects that the shim reports at the end. */
   onBreak: (node: string, fault: FileFault) => void = () => {}
   counters: (node: string, fault: FileFault) => Totals = () => ({})
+  /** The next answers of hosts. */
+  readonly hostAnswers: HostAnswer[] = []
   /** Answers each command. */
   answer: (args: readonly string[]) => CliResult = () => done
 
@@ -79,6 +83,20 @@ export class RecordedTarget implements FaultTarget {
 
   isRunning(node: string): boolean {
     return !this.down.has(node)
+  }
+
+  async askHost(node: string, { type }: HostRequest): Promise<HostAnswer | undefined> {
+    if (!this.isRunning(node)) return undefined
+    this.calls.push(`${type} ${node}`)
+    return this.hostAnswers.shift() ?? {}
+  }
+
+  configureToJoin(node: string): void {
+    this.calls.push(`configure ${node} to join`)
+  }
+
+  async isVoter(node: string): Promise<boolean> {
+    return this.isRunning(node)
   }
 
   async kill(node: string): Promise<boolean> {

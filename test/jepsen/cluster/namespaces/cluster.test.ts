@@ -49,7 +49,7 @@ function whatItDoes(): void {
     const others = cluster.nodes.filter((node) => node !== leader)
     for (const other of others) await cluster.links.impair(leader, other, { type: 'blackhole' })
     await eventually(async () => ![undefined, leader].includes(await cluster.leader()), { what: 'another one leads' })
-    await client.publish('somewhere', 'to the new leader')
+    await client.publish('somewhere', 'to the new leader', { requireQueue: false })
     expect(cluster.isRunning(leader)).toBe(true)
     expect(await cluster.heal(30_000)).toBeUndefined()
     expect(await cluster.agree(10_000)).toMatchObject({ ok: true })
