@@ -119,7 +119,7 @@ describe("a run of the user's application", { timeout: 180_000 }, () => {
   const example = (name: string) => `node ${JSON.stringify(path.join(root, 'examples/chaos', name))}`
   const shopWith = (billing: string) => [
     ...['--run', example('shop.js'), '--run', example(billing), '--check', example('verify.js')],
-    ...['--nemesis', 'clients', '--seconds', '20', '--seed', '1'],
+    ...['--seconds', '20', '--seed', '1'],
   ]
 
   it('catches the consumer of the example that is not idempotent', async () => {
