@@ -1,10 +1,11 @@
 /**
  * The requests that wait for one responder's handler, first in, first out, and the decision which of them are worth
  * waiting. A request is declined only if it could not be answered in time, so a burst that fits its timeouts is served
- * whole. Once that has happened the responder is overloaded, and keeps its queue short until the overload ends.
+ * whole. Once that has happened the responder is overloaded, and keeps the waits of such requests short until
+ * the overload ends.
  */
 import { Deque } from '../../wire/collections/deque.ts'
-import { LearnedLimit } from './learned-limit.ts'
+import { LearnedLimit, PATIENT_FACTOR } from './learned-limit.ts'
 
 /** The share of its remaining time that a request may be expected to wait: normally, and under overload. */
 const WAIT_SHARE = 0.9
@@ -12,6 +13,11 @@ const OVERLOADED_WAIT_SHARE = 0.1
 const OVERLOAD_MS = 1_000
 /** Requests that have ended stay in the queue until it is this much longer than twice the number of the others. */
 const ENDED_MAX = 64
+/** A request that has waited starts only if it has this many times a handler's time left, and this share of its wait. */
+const SERVICE_MARGIN = 1.25
+const WAIT_MARGIN = 0.05
+/** The weight of a new duration in an average. */
+const SAMPLE_WEIGHT = 0.3
 
 /** A moving average of durations. It takes the shorter of two consecutive ones, so that a single pause does not count. */
 class Average {
@@ -19,7 +25,7 @@ class Average {
   #lastMs = 0
 
   add(ms: number): void {
-    this.ms += 0.1 * (Math.min(ms, this.#lastMs) - this.ms)
+    this.ms += SAMPLE_WEIGHT * (Math.min(ms, this.#lastMs) - this.ms)
     this.#lastMs = ms
   }
 }
@@ -31,7 +37,7 @@ export interface Queued {
 export class Admission<T extends Queued> {
   readonly #concurrency: number
   /** Takes the place of a `concurrency` that the application has not set. */
-  readonly #learned: LearnedLimit | undefined
+  readonly learned: LearnedLimit | undefined
   readonly #queue = new Deque<T>()
   #queued = 0
   #running = 0
@@ -39,11 +45,14 @@ export class Admission<T extends Queued> {
   readonly #service = new Average()
   readonly #blocking = new Average()
   #startedMs = 0
+  #sampledMs = Number.NEGATIVE_INFINITY
   #overloadedUntilMs = 0
+  /** The longest time that a request had which was declined in this overload. */
+  #declinedTimeMs = 0
 
   constructor(concurrency: number | undefined) {
     this.#concurrency = concurrency ?? Number.POSITIVE_INFINITY
-    this.#learned = concurrency === undefined ? new LearnedLimit() : undefined
+    this.learned = concurrency === undefined ? new LearnedLimit() : undefined
   }
 
   get queued(): number {
@@ -54,22 +63,18 @@ export class Admission<T extends Queued> {
     return this.#running
   }
 
-  isFull(nowMs: number): boolean {
-    return this.#running >= this.#limit(nowMs)
-  }
-
-  #limit(nowMs: number): number {
-    return this.#learned?.at(nowMs) ?? this.#concurrency
+  get isFull(): boolean {
+    return this.#running >= this.#concurrency
   }
 
   /** Adds the request to the queue, unless it would wait too long. */
   offer(request: T, leftMs: number, nowMs: number): boolean {
     // An empty queue always admits, or else the averages of a slow period would never be corrected.
     if (this.#queued > 0) {
-      const stalledMs = this.isFull(nowMs) ? nowMs - this.#startedMs : 0
-      const eachMs = Math.max(this.#blocking.ms, Math.max(this.#service.ms, stalledMs) / this.#limit(nowMs))
-      const share = nowMs < this.#overloadedUntilMs ? OVERLOADED_WAIT_SHARE : WAIT_SHARE
-      if (this.#queued * eachMs >= share * leftMs) return this.#overloaded(nowMs)
+      const stalledMs = this.isFull ? nowMs - this.#startedMs : 0
+      const waitMs = stalledMs + this.#queued * Math.max(this.#blocking.ms, this.#service.ms / this.#concurrency)
+      const isOverloaded = nowMs < this.#overloadedUntilMs && leftMs < PATIENT_FACTOR * this.#declinedTimeMs
+      if (waitMs >= (isOverloaded ? OVERLOADED_WAIT_SHARE : WAIT_SHARE) * leftMs) return this.#overloaded(leftMs, nowMs)
     }
     request.isQueued = true
     this.#queue.push(request)
@@ -93,27 +98,29 @@ export class Admission<T extends Queued> {
 
   /** Whether a request that has waited can still be answered in time. One that has hardly waited gets its chance. */
   isWorthStarting(leftMs: number, waitedMs: number, nowMs: number): boolean {
-    return leftMs > Math.min(1.25 * this.#service.ms + 0.05 * waitedMs, waitedMs) || this.#overloaded(nowMs)
+    const neededMs = Math.min(SERVICE_MARGIN * this.#service.ms + WAIT_MARGIN * waitedMs, waitedMs)
+    return leftMs > neededMs || this.#overloaded(leftMs + waitedMs, nowMs)
   }
 
-  /** Returns the number of running handlers, with this one. */
-  started(nowMs: number): number {
+  started(nowMs: number): void {
     this.#startedMs = nowMs
-    return ++this.#running
+    this.#running++
   }
 
   blocked(ms: number): void {
     this.#blocking.add(ms)
   }
 
-  /** `others` is the result of `started`. `deadlineMs` is Infinity if the request has none, or was aborted before it. */
-  ended(startMs: number, others: number, deadlineMs: number, nowMs: number): void {
+  ended(startMs: number, nowMs: number): void {
     this.#running--
+    // Of handlers that overlap only one counts, since a single pause delays them all.
+    if (startMs < this.#sampledMs) return
+    this.#sampledMs = nowMs
     this.#service.add(nowMs - startMs)
-    this.#learned?.ended(startMs, others, deadlineMs, nowMs)
   }
 
-  #overloaded(nowMs: number): false {
+  #overloaded(timeMs: number, nowMs: number): false {
+    this.#declinedTimeMs = nowMs < this.#overloadedUntilMs ? Math.max(this.#declinedTimeMs, timeMs) : timeMs
     this.#overloadedUntilMs = nowMs + OVERLOAD_MS
     return false
   }

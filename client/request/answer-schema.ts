@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts'
 import type { Message } from '../message/message.ts'
 import type { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { awaitValidation, type StandardSchema, validateOutgoing } from '../message/schema.ts'
-import { isStreamed, Reply, type RequestHandler } from './reply.ts'
+import { isStreamed, iteratorOf, Reply, type RequestHandler } from './reply.ts'
 
 /** Wraps a responder's handler, so that an invalid reply or chunk fails the request and is not sent. */
 export function withValidAnswer(handler: RequestHandler, schema: StandardSchema): RequestHandler {
@@ -25,7 +25,7 @@ export function withValidAnswer(handler: RequestHandler, schema: StandardSchema)
  * since its `return` waits for a pending `next`.
  */
 export function checkEach<T>(source: AsyncIterable<T>, check: (item: T) => Promise<T>): AsyncIterableIterator<T> {
-  const iterator = source[Symbol.asyncIterator]()
+  const iterator = iteratorOf(source)
   const checked: AsyncIterableIterator<T> = {
     async next() {
       const step = await iterator.next()

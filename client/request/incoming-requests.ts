@@ -26,13 +26,11 @@ import { ReceivedRequest } from '../message/request-reply-message.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
-import { encodeAnswer, isStreamed } from './reply.ts'
-import { StreamSender } from './stream-sender.ts'
+import { encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
+import { SLICE_MS, StreamSender } from './stream-sender.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
 export const OPEN_MAX = 16_384
-/** After handlers have blocked the event loop for this long, their replies are sent and the socket is read. */
-const SLICE_MS = 2
 /**
  * After a gap this long, requests may have aged in the socket while the process was stalled. So they wait for one turn
  * of the event loop, in which their cancellations are read.
@@ -96,15 +94,15 @@ export class IncomingRequests {
     this.open.add(request)
     if (windowBytes > 0) this.#addStream(request, windowBytes, nowMs)
     const { admission } = responder
-    if (!this.#isPaused && admission.queued === 0 && !admission.isFull(nowMs)) return request
+    if (!this.#isPaused && admission.queued === 0 && !admission.isFull) return request
     if (!admission.offer(request, leftMs, nowMs)) return void this.#decline(request, BUSY)
     this.#backlogged.add(responder)
-    this.#deadlines.add(nowMs + Math.min(WAIT_SHARE_MAX * leftMs, FEEDBACK_MS))
+    this.#deadlines.add(nowMs + WAIT_SHARE_MAX * leftMs)
     return undefined
   }
 
   #addStream(request: OpenRequest, windowBytes: number, nowMs: number): void {
-    request.stream = new StreamSender(windowBytes, (isUrgent) => {
+    request.stream = new StreamSender(windowBytes, this.#context.clock, (isUrgent) => {
       if (this.#unflushed.size === 0) this.#context.scheduleFlush(false)
       this.#unflushed.add(request)
       if (isUrgent) this.#context.sendNow()
@@ -139,7 +137,7 @@ export class IncomingRequests {
     for (const responder of this.#backlogged) {
       const { admission } = responder
       if (this.#isPaused) return
-      if (admission.queued > 0 && admission.isFull(nowMs)) continue
+      if (admission.queued > 0 && admission.isFull) continue
       this.#backlogged.delete(responder)
       if (admission.queued === 0) continue
       const request = admission.take()
@@ -155,8 +153,15 @@ export class IncomingRequests {
   /** Runs the synchronous part of a handler, and returns the time after it. */
   #start(request: OpenRequest, nowMs: number): number {
     const { admission } = request.responder
+    if (admission.learned !== undefined && request.stream === undefined) {
+      request.running = admission.learned.start(request.deadlineMs - nowMs, nowMs)
+      if (request.running === 0) {
+        this.#decline(request, BUSY)
+        return nowMs
+      }
+    }
     request.startMs = nowMs
-    request.others = admission.started(nowMs)
+    admission.started(nowMs)
     const isDone = this.#run(request)
     const afterMs = this.#context.clock.now()
     admission.blocked(afterMs - nowMs)
@@ -209,7 +214,7 @@ export class IncomingRequests {
     }
     try {
       if (isStreamed(answer)) {
-        Promise.resolve(answer[Symbol.asyncIterator]().return?.()).catch(() => {})
+        Promise.resolve(iteratorOf(answer).return?.()).catch(() => {})
         throw new MeshError('Validation', 'it is a stream, which only requestStream can read')
       }
       if (request.cancelledBy === undefined) this.#reply([message.id, encodeAnswer(answer, message.correlationId)])
@@ -224,7 +229,9 @@ export class IncomingRequests {
     this.tasks.end(request.task!)
     const { text, info } = readThrown(error)
     // A handler that stops because it was cancelled has not failed.
-    const isStopped = cancelledBy !== undefined && (info.name === 'AbortError' || error instanceof MeshError)
+    const isAbort =
+      info.name === 'AbortError' || info.code === 'ERR_STREAM_PREMATURE_CLOSE' || info.name === 'MeshError'
+    const isStopped = cancelledBy !== undefined && isAbort
     if (!isStopped && !isAnswer(info))
       this.#context.logger.error('a handler failed', { error, pattern: responder.pattern })
     if (cancelledBy !== undefined) return true
@@ -243,11 +250,12 @@ export class IncomingRequests {
   }
 
   #free(request: OpenRequest, nowMs: number): void {
-    const { responder, startMs, others, cancelledBy } = request
+    const { responder, startMs, running, cancelledBy } = request
     let { deadlineMs } = request
-    if (cancelledBy !== undefined && request.stream === undefined)
+    if (cancelledBy !== undefined)
       deadlineMs = cancelledBy.code === 'Timeout' ? Math.min(deadlineMs, nowMs) : Number.POSITIVE_INFINITY
-    responder.admission.ended(startMs, others, deadlineMs, nowMs)
+    responder.admission.ended(startMs, nowMs)
+    if (running > 0) responder.admission.learned!.ended(startMs, running, deadlineMs, nowMs)
     this.open.remove(request)
   }
 
@@ -278,10 +286,8 @@ export class IncomingRequests {
       else if (dueMs <= nowMs) this.#cancel(request, timedOut)
       else if (stream && checksSilence && ++stream.silentChecks * FEEDBACK_MS > STREAM_SILENCE_MS)
         this.#cancel(request, callerLeft)
-      // A learned limit may end while requests are queued, so they are checked as often as streams.
-      else nextMs = Math.min(nextMs, dueMs, stream || isQueued ? this.#silenceCheckMs : dueMs)
+      else nextMs = Math.min(nextMs, dueMs, stream ? this.#silenceCheckMs : dueMs)
     }
-    this.#startQueued()
     return Math.max(nextMs, nowMs + CHECK_GAP_MS)
   }
 
@@ -337,7 +343,7 @@ export class IncomingRequests {
 /** Runs the handler of a request for a stream. An answer that is no stream becomes the only chunk. */
 async function produce({ responder, message }: OpenRequest, stream: StreamSender): Promise<void> {
   const answer = await responder.handler(message)
-  const iterator = isStreamed(answer) ? answer[Symbol.asyncIterator]() : [answer].values()
+  const iterator = isStreamed(answer) ? iteratorOf(answer) : [answer].values()
   const { correlationId } = message
   await stream.produce(iterator, (chunk) => encodeAnswer(chunk, correlationId))
 }

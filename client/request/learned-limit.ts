@@ -1,46 +1,71 @@
 /**
  * The limit on the running handlers of a responder that has no `concurrency`. Usually there is none. But handlers that
  * queue for something, such as a pool of connections, all end too late once more requests arrive than that can serve.
- * So when many handlers in a row miss their deadlines, the limit becomes half of what ran then. Handlers that end in
- * time raise it again, as long as that does not slow them down (ADR 79).
+ * So when many handlers in a row miss their deadlines, the responder tries running only a few. If those are late too,
+ * the load is not the cause, and the limit is lifted. Otherwise it rises as far as handlers stay in time (ADR 79).
  */
 
 /** This many handlers in a row must end late. A few fast answers among slow ones thus keep the limit off. */
 const LATE_IN_A_ROW = 16
-/** The limit ends when no handler has ended for this long, so that hung handlers cannot keep all others out. */
-const LIMIT_MS = 1_000
+/** The first limit is this share of the handlers that ran, and at least `LIMIT_MIN`. */
+const TRIAL_SHARE = 1 / 16
 const LIMIT_MIN = 4
+/** The limit ends when it has not been in use for this long, so that hung handlers cannot keep all others out. */
+const LIMIT_MS = 1_000
+/** The limit rises until handlers take this share of their time, or this many times as long as the fastest one. */
+const TIME_SHARE = 0.6
+const SLOWDOWN_MAX = 1.25
+/** A request with this many times the time of those that were late or declined is not affected by their overload. */
+export const PATIENT_FACTOR = 2
 
 export class LearnedLimit {
+  #running = 0
   #limit = Number.POSITIVE_INFINITY
   #untilMs = 0
   /** When the limit was last lowered. Handlers that began earlier say nothing about it. */
   #loweredMs = Number.NEGATIVE_INFINITY
   #late = 0
-  /** The shortest time in which a handler has ended since then. */
+  /** The longest time that any of the late handlers had. */
+  #lateTimeMs = 0
+  /** The shortest time of a handler since the limit was lowered. Infinity while none has ended in time. */
   #fastestMs = Number.POSITIVE_INFINITY
+  /** True if a limit has not helped. No other is tried before a handler has ended in time. */
+  #isFutile = false
 
-  at(nowMs: number): number {
+  /** Starts a handler, and returns the number of running ones with it. Returns 0 if the handler may not start. */
+  start(leftMs: number, nowMs: number): number {
     if (nowMs >= this.#untilMs) this.#limit = Number.POSITIVE_INFINITY
-    return this.#limit
+    return this.#running >= this.#limit && leftMs < PATIENT_FACTOR * this.#lateTimeMs ? 0 : ++this.#running
   }
 
-  /** `running` is the number of handlers that ran when this one began. */
+  /** `running` is the result of `start`. `deadlineMs` is Infinity if the request was aborted before it. */
   ended(startMs: number, running: number, deadlineMs: number, nowMs: number): void {
-    if (deadlineMs === Number.POSITIVE_INFINITY) return
+    this.#running--
     const tookMs = nowMs - startMs
-    const limit = this.at(nowMs)
-    // The limit lasts while it is in use.
-    if (2 * running >= limit) this.#untilMs = Math.max(this.#untilMs, nowMs + Math.max(LIMIT_MS, tookMs))
-    if (startMs < this.#loweredMs) return
-    if (nowMs < deadlineMs) {
-      this.#late = 0
-      this.#fastestMs = Math.min(this.#fastestMs, tookMs)
-      // If handlers queue, their time grows in proportion to their number. This many would then take `allowedMs`.
-      const allowedMs = Math.max((deadlineMs - startMs) / 2, 1.25 * this.#fastestMs)
-      this.#limit = Math.max(limit, Math.round(running * (allowedMs >= 2 * tookMs ? 2 : allowedMs / tookMs)))
-    } else if (++this.#late >= LATE_IN_A_ROW) {
-      this.#limit = Math.max(LIMIT_MIN, Math.ceil(Math.min(limit, running) / 2))
+    if (2 * running >= this.#limit) this.#untilMs = Math.max(this.#untilMs, nowMs + Math.max(LIMIT_MS, 2 * tookMs))
+    if (startMs < this.#loweredMs || deadlineMs === Number.POSITIVE_INFINITY) return
+    if (nowMs < deadlineMs) this.#inTime(running, tookMs, deadlineMs - startMs)
+    else this.#tooLate(running, tookMs, deadlineMs - startMs, nowMs)
+  }
+
+  #inTime(running: number, tookMs: number, timeMs: number): void {
+    this.#late = 0
+    this.#isFutile = false
+    if (this.#limit === Number.POSITIVE_INFINITY) return
+    this.#fastestMs = Math.min(this.#fastestMs, tookMs)
+    // If handlers queue, their time grows in proportion to their number. This many would then take `allowedMs`.
+    const allowedMs = Math.max(TIME_SHARE * timeMs, SLOWDOWN_MAX * this.#fastestMs)
+    this.#limit = Math.max(this.#limit, Math.round(running * (allowedMs >= 2 * tookMs ? 2 : allowedMs / tookMs)))
+  }
+
+  #tooLate(running: number, tookMs: number, timeMs: number, nowMs: number): void {
+    const isLimited = this.#limit < Number.POSITIVE_INFINITY
+    this.#lateTimeMs = this.#late++ === 0 && !isLimited ? timeMs : Math.max(this.#lateTimeMs, timeMs)
+    if (isLimited && this.#fastestMs === Number.POSITIVE_INFINITY && this.#late >= LIMIT_MIN) {
+      this.#limit = Number.POSITIVE_INFINITY
+      this.#isFutile = true
+    } else if (this.#late >= LATE_IN_A_ROW && !this.#isFutile) {
+      this.#limit = Math.max(LIMIT_MIN, Math.ceil(TRIAL_SHARE * running))
       this.#untilMs = nowMs + Math.max(LIMIT_MS, 2 * tookMs)
       this.#loweredMs = nowMs
       this.#late = 0

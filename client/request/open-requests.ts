@@ -21,9 +21,9 @@ export class OpenRequest implements ParentRequest, Queued {
   readonly leftMs: number
   readonly deadlineMs: number
   isQueued = false
-  /** When the handler began, and how many ran then. */
   startMs = 0
-  others = 0
+  /** How many handlers ran when this one began, if a learned limit counts it. Otherwise 0. */
+  running = 0
   /** Set once the handler has begun. */
   task: Task | undefined
   stream: StreamSender | undefined

@@ -1,7 +1,7 @@
 /** The streams that a client is reading. They share one budget for their windows, and one timer that repeats their credit. */
-import { type Credit, FEEDBACK_MS } from '../../wire/frames/requests.ts'
+import { type Credit, FEEDBACK_MS, WINDOW_BYTES } from '../../wire/frames/requests.ts'
 import type { Clock } from '../base/clock.ts'
-import { type StreamReceiver, type StreamRequest, WINDOW_BYTES } from './stream-receiver.ts'
+import type { StreamReceiver, StreamRequest } from './stream-receiver.ts'
 
 /** What all streams together may have under way. A node keeps only so much for one client, and drops further parts. */
 const ALL_WINDOWS_BYTES = 4 * WINDOW_BYTES

@@ -58,3 +58,31 @@ export function encodeAnswer(answer: unknown, correlationId: string | undefined)
 export function isStreamed(answer: unknown): answer is AsyncIterable<unknown> {
   return typeof answer === 'object' && answer !== null && Symbol.asyncIterator in answer
 }
+
+/**
+ * Returns an iterator whose `return` ends the source at once. The own iterators of Node's streams and of web streams
+ * would wait for a pending `next`, and Node's do nothing before their first one.
+ */
+export function iteratorOf<T>(source: AsyncIterable<T>): AsyncIterator<T> {
+  const stream = source as { destroy?(): unknown; getReader?(): { read(): Promise<unknown>; cancel(): unknown } }
+  const ending = (next: () => Promise<unknown>, end: () => unknown): AsyncIterator<T> => ({
+    next: next as AsyncIterator<T>['next'],
+    async return() {
+      await end()
+      return { done: true, value: undefined }
+    },
+  })
+  const reader = stream.getReader?.()
+  if (reader !== undefined)
+    return ending(
+      () => reader.read(),
+      () => reader.cancel(),
+    )
+  const iterator = source[Symbol.asyncIterator]()
+  return stream.destroy === undefined
+    ? iterator
+    : ending(
+        () => iterator.next(),
+        () => stream.destroy!(),
+      )
+}

@@ -5,7 +5,14 @@
  */
 import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { type Credit, isAnswer, readErrorDetails, type StreamPart } from '../../wire/frames/requests.ts'
+import {
+  type Credit,
+  isAnswer,
+  readErrorDetails,
+  type StreamPart,
+  WINDOW_BYTES,
+  WINDOW_CHUNKS,
+} from '../../wire/frames/requests.ts'
 import { isCount } from '../../wire/guards.ts'
 import { limits } from '../../wire/limits.ts'
 import { readPlainValue } from '../../wire/values/value-reader.ts'
@@ -15,9 +22,6 @@ import { thrownError } from '../base/serialize-error.ts'
 import type { Message } from '../message/message.ts'
 import { RequestReplyMessage } from '../message/request-reply-message.ts'
 
-/** A responder is at most this many chunks or bytes ahead of the application that reads them. */
-export const WINDOW_CHUNKS = 1_024
-export const WINDOW_BYTES = 1024 * 1024
 /** Credit is sent when this share of the window has been read. */
 const CREDIT_SHARE = 1 / 4
 
@@ -74,7 +78,9 @@ export class StreamReceiver implements AsyncIterableIterator<Message> {
   arrived(bytes: Uint8Array, wallMs: number): void {
     const request = this.request!
     const part = readPart(bytes)
-    if (part === undefined || this.#bufferedBytes > WINDOW_BYTES + limits.smallMessageBytesMax) {
+    const isOverfull =
+      this.#chunks.size > WINDOW_CHUNKS || this.#bufferedBytes > WINDOW_BYTES + limits.smallMessageBytesMax
+    if (part === undefined || isOverfull) {
       const problem = `request to '${this.#topic}': the responder breaks the rules of streams`
       return request.end('aborted', new MeshError('Protocol', problem, { outcome: 'unknown' }))
     }
@@ -88,7 +94,7 @@ export class StreamReceiver implements AsyncIterableIterator<Message> {
     for (const chunk of chunks.slice(this.#received - first)) this.add(chunk, wallMs)
     if (end === true) request.end('completed')
     else if (end !== false) {
-      const [text, details] = [String(end[0]), readErrorDetails(end[1])]
+      const [text, details] = [end[0], readErrorDetails(end[1])]
       const error = new MeshError('Remote', `request to '${this.#topic}': ${text}`, {
         cause: thrownError(text, details),
       })
@@ -176,7 +182,7 @@ function readPart(bytes: Uint8Array): StreamPart | undefined {
   try {
     const [part] = readPlainValue(bytes) as [StreamPart]
     const [first, round, end] = part
-    const isPart = isCount(first) && isCount(round) && (typeof end === 'boolean' || Array.isArray(end))
+    const isPart = isCount(first) && isCount(round) && (typeof end === 'boolean' || typeof end[0] === 'string')
     return isPart && part.every((chunk, i) => i < 3 || chunk instanceof Uint8Array) ? part : undefined
   } catch {
     return undefined

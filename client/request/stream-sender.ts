@@ -3,10 +3,18 @@
  * reaches, and keeps them until the requester's application has read them. Nodes may drop parts, so it sends them again
  * when the requester reports a gap (stream-receiver.ts).
  */
-import type { Credit, StreamEnd, StreamPart } from '../../wire/frames/requests.ts'
+import {
+  type Credit,
+  type StreamEnd,
+  type StreamPart,
+  WINDOW_BYTES,
+  WINDOW_CHUNKS,
+} from '../../wire/frames/requests.ts'
 import { encodeRows } from '../../wire/frames/rows.ts'
-import { WINDOW_BYTES, WINDOW_CHUNKS } from './stream-receiver.ts'
+import type { Clock } from '../base/clock.ts'
 
+/** After handlers have blocked the event loop for this long, their replies are sent and the socket is read. */
+export const SLICE_MS = 2
 /** A part is sent at once when it has this many chunks or bytes. Otherwise it waits for the end of the turn. */
 const PART_CHUNKS = 128
 const PART_BYTES = 32 * 1024
@@ -16,6 +24,7 @@ export class StreamSender {
   silentChecks = 0
   /** Asks for a call of `flush`: now, or at the end of the event-loop turn. */
   readonly #onUnsent: (isUrgent: boolean) => void
+  readonly #clock: Pick<Clock, 'defer' | 'now'>
   #windowBytes: number
   /** The chunks from number `#consumed` on. */
   readonly #kept: Uint8Array[] = []
@@ -26,11 +35,12 @@ export class StreamSender {
   #round = 0
   #end: StreamEnd = false
   #isStopped = false
-  /** Set while `produce` waits for credit. */
+  /** Set while `produce` waits for credit or for its turn. */
   #wake: (() => void) | undefined
   #closeIterator: (() => unknown) | undefined
 
-  constructor(windowBytes: number, onUnsent: (isUrgent: boolean) => void) {
+  constructor(windowBytes: number, clock: Pick<Clock, 'defer' | 'now'>, onUnsent: (isUrgent: boolean) => void) {
+    this.#clock = clock
     this.#windowBytes = windowBytes
     this.#onUnsent = onUnsent
   }
@@ -55,21 +65,35 @@ export class StreamSender {
       return returned
     }
     this.#closeIterator = close
+    let isExhausted = false
     try {
-      while (!this.#isStopped) {
+      for (let sliceEndMs = this.#clock.now() + SLICE_MS; !this.#isStopped; ) {
+        // Like `for await`, this does not close an iterator that has ended or thrown.
+        isExhausted = true
         const step = await iterator.next()
-        if (step.done || this.#isStopped) return
+        if (step.done) return
+        isExhausted = false
+        if (this.#isStopped) return
         this.#push(encode(step.value))
-        while (this.#isFull && !this.#isStopped) {
-          await new Promise<void>((wake) => {
-            this.#wake = wake
-          })
-          this.#wake = undefined
-        }
+        if (!this.#isFull && this.#clock.now() < sliceEndMs) continue
+        await this.#mayGoOn()
+        sliceEndMs = this.#clock.now() + SLICE_MS
       }
     } finally {
-      await close()
+      this.#closeIterator = undefined
+      await (isExhausted ? returned : close())
     }
+  }
+
+  /** Waits for credit if the window is full, and otherwise for the next turn of the event loop. */
+  async #mayGoOn(): Promise<void> {
+    do {
+      await new Promise<void>((wake) => {
+        this.#wake = wake
+        if (!this.#isFull || this.#isStopped) this.#clock.defer(wake)
+      })
+      this.#wake = undefined
+    } while (this.#isFull && !this.#isStopped)
   }
 
   get #isFull(): boolean {

@@ -38,6 +38,11 @@ export class ParkedReplies {
     return this.#bytes
   }
 
+  /** Parts and feedback may be lost without harm. They are parked only while this holds, and leave room for replies. */
+  get isHalfFree(): boolean {
+    return this.#bytes < PARKED_BYTES_MAX / 2
+  }
+
   hold(session: number, item: ParkedItem): void {
     const bytes = ITEM_BYTES + item.bytes
     if (this.#bytes + bytes > PARKED_BYTES_MAX) return item.expire()

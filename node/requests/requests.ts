@@ -49,7 +49,7 @@ import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
 import { MissingPeers } from './missing-peers.ts'
 import { Outgoing, requestBytes, type UnsentHandler } from './outgoing.ts'
-import { PARKED_BYTES_MAX, ParkedReplies } from './parked-replies.ts'
+import { ParkedReplies } from './parked-replies.ts'
 import { RequestStats } from './request-stats.ts'
 import { writeToken } from './request-token.ts'
 import { listResponders } from './responder-list.ts'
@@ -244,7 +244,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   #feedback(requester: number, request: number, feedback: Feedback): void {
     const waiting = this.#waiting.get(requester, request)
     if (waiting === undefined) return this.#feedbackForUnknown(requester, request, feedback)
-    const { responder, nonce, origin } = waiting
+    const { responder, nonce, origin, windowBytes } = waiting
+    if (feedback[0] === 0 && windowBytes === 0) return
     if (responder !== 0) {
       const token = writeToken({ node: origin, requester, request, nonce })
       this.#responders.relay({ type: 'feedback', responder, epoch: 0, token, feedback })
@@ -263,8 +264,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { clock, gateway, peerTimeoutMs } = this.#options
     const expiresMs = (this.#arrivedMs.get(requester) ?? Number.NEGATIVE_INFINITY) + HANDOVER_TIMEOUTS * peerTimeoutMs
     const arrive = () => this.#feedback(requester, request, feedback)
-    if (expiresMs > clock.now()) this.#parked.hold(requester, { bytes: 0, expiresMs, arrive, expire: () => {} })
-    else if (feedback[0] === 0)
+    if (expiresMs > clock.now()) {
+      if (this.#parked.isHalfFree) this.#parked.hold(requester, { bytes: 0, expiresMs, arrive, expire: () => {} })
+    } else if (feedback[0] === 0)
       gateway.session(requester)?.replied([request, null, 'Connection', 'the stream was lost'])
   }
 
@@ -583,8 +585,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Parks a reply until its requester is attached again, its request is handed over, or a missing connection is up. */
   #hold(given: HeldReply): void {
-    // Parts can be sent again, so they leave room for replies that cannot.
-    if (given.isPart && this.#parked.bytes > PARKED_BYTES_MAX / 2) return
+    if (given.isPart && !this.#parked.isHalfFree) return
     const { message, untilMs = this.#options.clock.now() + this.#betweenNodesMs } = given
     // Copy the message, because a view would keep its whole frame in memory, and only the message's size is counted.
     const isCopied = message === null || given.untilMs !== undefined

@@ -81,6 +81,7 @@ export class Responders {
       out.feedback(at.node, { ...note, epoch: at.epoch })
     // Credit is repeated anyway.
     else if (note.feedback[0] !== 0) {
+      if (!parked.isHalfFree) return
       const expiresMs = clock.now() + peerTimeoutMs
       parked.hold(note.responder, { bytes: 0, expiresMs, arrive: () => this.relay(note), expire: () => {} })
     }

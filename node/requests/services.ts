@@ -1,7 +1,14 @@
 /** Lists the responders of the cluster by their patterns, with the figures that all members have of their requests. */
 import type { Clock } from '../../raft/index.ts'
 import type { SortedPaging } from '../../wire/frames/queries.ts'
-import { addCounts, noRequests, Outcome, quantileMs, sumOf } from '../../wire/model/management/request-counts.ts'
+import {
+  addCounts,
+  errorOutcomes,
+  noRequests,
+  Outcome,
+  quantileMs,
+  sumOf,
+} from '../../wire/model/management/request-counts.ts'
 import type { MemberRequests, RequestFigures, Service, ServicePage } from '../../wire/model/management/services.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { keyFor, searching, topKOf } from '../gateway/queries/listings.ts'
@@ -22,8 +29,7 @@ class Sums {
   }
 
   get errors(): number {
-    const { outcomes } = this.#counts
-    return sumOf(outcomes) - outcomes[Outcome.answered]! - outcomes[Outcome.cancelled]!
+    return sumOf(errorOutcomes.map((name) => this.#counts.outcomes[Outcome[name]]!))
   }
 
   get p99Ms(): number | undefined {

@@ -19,8 +19,8 @@ export const NODE_BYTES_MAX = 256 * 1024 * 1024
 const REFUSAL_MS = 100
 /** The bytes that a waiting request counts towards the memory limits, in addition to its message. */
 const WAITING_BYTES = 256
-/** With a long topic, a waiting request takes about 750 bytes of heap. So all of them take under a fifth of the heap. */
-const HEAP_BYTES_PER_REQUEST = 4_096
+/** With a long topic, a waiting request takes about 750 bytes of heap. So all of them take under a tenth of the heap. */
+const HEAP_BYTES_PER_REQUEST = 8_192
 /** However small its heap is, a node lets this many requests wait. */
 const NODE_REQUESTS_MIN = 16_384
 

@@ -297,7 +297,7 @@ describe('requests that wait', () => {
   })
 
   it("are limited in number by the node's heap", () => {
-    const requests = new WaitingRequests(128 * 2 ** 20)
+    const requests = new WaitingRequests(256 * 2 ** 20)
     let taken = 0
     for (let request = 0; request < 40_000; request++) if (requests.add(request % 10, request, waiting(0))) taken++
     expect(taken).toBe(32_768)

@@ -8,6 +8,9 @@ const DETAIL_CHARS_MAX = 128
 /** The maximum size of the encoded `data` of a responder's error. */
 export const ERROR_DATA_BYTES_MAX = 64 * 1024
 
+/** The responder of a stream is at most this many chunks or bytes ahead of the application that reads them. */
+export const WINDOW_CHUNKS = 1_024
+export const WINDOW_BYTES = 1024 * 1024
 /** The requester of a stream sends feedback at least this often, milliseconds. */
 export const FEEDBACK_MS = 1_000
 /** A stream ends when its requester has sent no feedback for this long, milliseconds. */

@@ -36,6 +36,24 @@ describe('a responder with a concurrency', () => {
     expect(ran).toBe(countOf(ends, 'answered'))
   })
 
+  it('declines nothing for a short pause of all its handlers', async () => {
+    const { service, take, load, clock } = await services()
+    const pauseMs = clock.now() + 200
+    const tookMs = (sinceMs: number) => (sinceMs >= 0 && sinceMs < 500 ? 502 - sinceMs : 2)
+    await service.respond('a', () => take(tookMs(clock.now() - pauseMs)), { concurrency: 10 })
+    expect(countOf(await load('a', 1_000, 1, 5_000), 'answered')).toBe(1_000)
+  })
+
+  it('serves a burst although it has just declined a request with a short timeout', async () => {
+    const { mesh, caller, service, take, load } = await services()
+    await service.respond('a', () => take(100), { concurrency: 2 })
+    await load('a', 10, 100, 200)
+    const ask = (timeoutMs: number) => endOf(caller.request('a', 0, { timeoutMs }))
+    const calls = Array.from({ length: 100 }, (_, i) => ask(i === 6 ? 20 : 10_000))
+    await mesh.advance(10_000)
+    expect(countOf(await Promise.all(calls), 'answered')).toBe(99)
+  })
+
   it('keeps the slot of a cancelled handler until that returns, and runs no cancelled request', async () => {
     const { mesh, caller, service, take } = await services()
     const ran: string[] = []
@@ -96,6 +114,24 @@ describe('a responder without a concurrency', () => {
     })
     const ends = await load('a', 1_200, 10, 1_000)
     expect(countOf(ends.slice(600), 'answered')).toBeGreaterThan(0.9 * 300)
+  })
+
+  it('does not limit patient callers or streams for the timeouts of an impatient one', async () => {
+    const { mesh, caller, service, take, load } = await services()
+    await service.respond('a', () => take(2_000))
+    await load('a', 20, 1, 100)
+    await mesh.advance(2_000)
+    const calls = Array.from({ length: 100 }, (_, i) =>
+      endOf(i % 2 === 0 ? caller.request('a', 0) : caller.requestStream('a', 0).next()),
+    )
+    await mesh.advance(5_000)
+    expect(countOf(await Promise.all(calls), 'answered')).toBe(100)
+  })
+
+  it('declines nothing after an outage that its load has not caused', async () => {
+    const { service, take, load } = await services()
+    await service.respond<number>('a', ({ body }) => take(body < 600 ? 3_000 : 1_000))
+    expect(countOf((await load('a', 900, 20, 2_000)).slice(600), 'answered')).toBe(300)
   })
 
   it('declines nothing while some handlers are fast and most are too slow', async () => {

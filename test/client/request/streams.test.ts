@@ -1,11 +1,13 @@
 import { EventEmitter, on } from 'node:events'
+import { PassThrough } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import * as z from 'zod'
 import { Client } from '../../../client/client.ts'
 import { type MeshError, type Message, reply, topic } from '../../../client/index.ts'
-import { StreamReceiver, WINDOW_CHUNKS } from '../../../client/request/stream-receiver.ts'
+import { StreamReceiver } from '../../../client/request/stream-receiver.ts'
 import { StreamSender } from '../../../client/request/stream-sender.ts'
-import type { Credit } from '../../../wire/frames/requests.ts'
+import { type Credit, WINDOW_CHUNKS } from '../../../wire/frames/requests.ts'
+import { encodeRows } from '../../../wire/frames/rows.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
 import { fc, runs } from '../../support/property.ts'
 import { endOf, services } from './services.ts'
@@ -114,6 +116,36 @@ describe('a streamed reply', () => {
     expect(events.listenerCount('tick')).toBe(0)
   })
 
+  it('destroys a stream of Node or of the web that it no longer needs, even an idle one', async () => {
+    const { mesh, caller, service, errors } = await services()
+    const made: PassThrough[] = []
+    let cancelled = 0
+    await service.respond('node', () => {
+      made.push(new PassThrough())
+      made.at(-1)!.write('line')
+      return made.at(-1)
+    })
+    await service.respond(
+      'web',
+      () => new ReadableStream({ start: (it) => it.enqueue(1), cancel: () => void cancelled++ }),
+    )
+    for (const name of ['node', 'web']) for await (const _ of caller.requestStream(name, 0)) break
+    await mesh.settled()
+    expect([made[0]!.destroyed, cancelled, openAt(service), errors]).toEqual([true, 1, 0, []])
+    await endOf(caller.request('node', 0))
+    expect(made[1]!.destroyed).toBe(true)
+  })
+
+  it('does not close an iterator that has ended', async () => {
+    const { caller, service } = await services()
+    const cursor = {
+      next: async () => ({ done: true, value: 0 }),
+      return: () => Promise.reject(new Error('released twice')),
+    }
+    await service.respond('a', () => ({ [Symbol.asyncIterator]: () => cursor }))
+    expect(await read(caller.requestStream('a', 0))).toEqual([])
+  })
+
   it('ends with Connection when its responder closes', async () => {
     const { mesh, caller, service, take } = await services()
     const responder = await service.respond('a', async function* ({ signal }) {
@@ -172,7 +204,7 @@ it('the two ends of a stream agree on all chunks, whichever parts and credit are
         if (fault === 'repeat' || fault === 'delay') transit.push(deliver)
         if (fault === 'repeat' || fault === 'pass') deliver()
       }
-      const sender = new StreamSender(windowBytes, () =>
+      const sender = new StreamSender(windowBytes, { now: () => 0, defer: queueMicrotask }, () =>
         sender.flush((part) => transit.push(() => isOver || receiver.arrived(part, 0))),
       )
       let isOver = false
@@ -204,3 +236,34 @@ it('the two ends of a stream agree on all chunks, whichever parts and credit are
   )
   await fc.assert(property, { numRuns: runs(500) })
 })
+
+it('a generator that computes lets the event loop turn after 2 ms', async () => {
+  let [nowMs, turns] = [0, 0]
+  const defer = (callback: () => void) => {
+    turns++
+    queueMicrotask(callback)
+  }
+  const encode = (chunk: unknown) => {
+    nowMs++
+    return encodeMessage(chunk, undefined)
+  }
+  await new StreamSender(10_000, { now: () => nowMs, defer }, () => {}).produce(upTo(100).values(), encode)
+  expect(turns).toBe(50)
+})
+
+it.each<[unknown[]]>([[[0, 0, [{ toString: 1 }, {}]]], [[0, 0, null]], [[0, 0, false, 'text']], [[-1, 0, true]]])(
+  'the malformed part %j fails only its stream',
+  (part) => {
+    const ends: unknown[] = []
+    const receiver = new StreamReceiver('a', undefined, async () => {})
+    receiver.request = {
+      id: 'r',
+      windowBytes: 1,
+      sendCredit() {},
+      setWaiting() {},
+      end: (_, error) => ends.push(error?.code),
+    }
+    receiver.arrived(encodeRows([part]), 0)
+    expect(ends).toEqual(['Protocol'])
+  },
+)
