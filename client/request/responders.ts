@@ -88,7 +88,7 @@ export class Responders {
     responder.signal = undefined
     const fail = (error: MeshError) => {
       this.lost(responder, error)
-      void this.#unlisten(responder, Number.POSITIVE_INFINITY)
+      void this.#unregister(responder)
     }
     this.#permissions.add({ permission: 'respond', pattern: responder.pattern, outcome: responder.outcome, fail })
     if (signal !== undefined) {
@@ -140,28 +140,30 @@ export class Responders {
   async close(responder: Responder, timeoutMs: number): Promise<void> {
     const { clock } = this.#context
     const untilMs = clock.now() + timeoutMs
-    if (responder.listener !== undefined) await this.#unlisten(responder, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS))
+    if (responder.listener !== undefined)
+      await within(clock, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS), this.#unregister(responder))
     this.#remove(responder)
     await within(clock, Math.max(0, untilMs - clock.now()), this.incoming.open.drained(responder))
     this.incoming.release(responder)
     responder.end(undefined)
   }
 
-  async #unlisten(responder: Responder, timeoutMs: number): Promise<void> {
+  async #unregister(responder: Responder): Promise<void> {
     const { listener } = responder
     responder.listener = undefined
-    if (listener !== undefined) await this.#context.command({ type: 'unlisten', listener }, timeoutMs).catch(() => {})
+    if (listener !== undefined) await this.#unlisten(listener)
+  }
+
+  /** The command has no timeout: a listener that stayed would be listed, and get requests, as long as its session lives. */
+  #unlisten(listener: number): Promise<unknown> {
+    return this.#context.command({ type: 'unlisten', listener }, Number.POSITIVE_INFINITY).catch(() => {})
   }
 
   async listen(responder: Responder): Promise<void> {
     const { pattern, resource, signal } = responder
     const begin: OnResult = ({ listener }, isLate) => {
       if (typeof listener !== 'number') throw new MeshError('Protocol', 'the answer to listen names no listener')
-      if (isLate || resource.isOver) {
-        return void this.#context
-          .command({ type: 'unlisten', listener }, this.#context.commandTimeoutMs)
-          .catch(() => {})
-      }
+      if (isLate || resource.isOver) return void this.#unlisten(listener)
       responder.listener = listener
       this.#byListener.set(listener, responder)
     }

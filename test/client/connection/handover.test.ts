@@ -353,6 +353,26 @@ describe('a client without another server', () => {
     },
   )
 
+  it('goes on sending if its last handler ends only after it has reconnected', async () => {
+    const scene = await alone()
+    const { node, client, clock } = scene
+    let answer = (_: unknown) => {}
+    void client.respond('b', () => new Promise((resolve) => (answer = resolve)))
+    await clock.settle()
+    node.socket.say(FrameKind.requested, [['t1', 'b', bytesOf(7)]])
+    const old = await goodbye(scene)
+    old.break()
+    await clock.advance(100)
+    await opens(scene)
+    node.socket.welcome({ lastSequence: 1 })
+    await clock.settle()
+    answer(9)
+    await clock.settle()
+    watched(client.publish('a', 1))
+    await clock.settle()
+    expect([node.replies.length, node.publishes.length]).toEqual([1, 1])
+  })
+
   it('goes on publishing, and sends what waits when the server is back', async () => {
     const scene = await alone()
     const { node, client, clock } = scene

@@ -207,6 +207,21 @@ describe('a responder', () => {
     await responder.closed
   })
 
+  it('that is closed during an outage is unregistered after it', async () => {
+    const scene = await connected()
+    const { node, clock, client } = scene
+    const responding = client.respond('a', () => 'pong')
+    await clock.settle()
+    await lose(scene)
+    const closing = watched((await responding).close())
+    await clock.advance(3_000)
+    expect(closing.isSettled).toBe(true)
+    await reopen(scene)
+    node.socket.welcome({ lastSequence: 1 })
+    await clock.settle()
+    expect(node.commands).toEqual(['listen', 'unlisten'])
+  })
+
   it('is made again under the next session, and ends when the cluster rejects that', async () => {
     const scene = await connected()
     const { node, clock, client } = scene
