@@ -20,6 +20,10 @@ export class OpenStreams {
     this.#send = send
   }
 
+  get size(): number {
+    return this.#requests.size
+  }
+
   /** Returns the stream's first window. */
   add(number: number, stream: StreamReceiver, pending: Pick<StreamRequest, 'setWaiting' | 'end'>): number {
     const request = {

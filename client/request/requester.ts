@@ -152,6 +152,11 @@ export class Requester {
     this.#streams = new OpenStreams(context.clock, (number, credit) => this.#sendFeedback(number, credit))
   }
 
+  /** The number of pending calls, and of streams whose credit is being repeated. */
+  get open(): number {
+    return this.#waiting.size + this.#streams.size
+  }
+
   request(
     topic: string,
     body: unknown,

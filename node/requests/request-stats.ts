@@ -84,6 +84,11 @@ export class RequestStats {
     this.#starts = [{ atMs: clock.now(), withoutResponder: 0 }]
   }
 
+  /** The load of all responders. */
+  get inFlight(): number {
+    return [...this.#records.values()].reduce((sum, { load }) => sum + load.inFlight, 0)
+  }
+
   recordOf(listener: Listener, nowMs: number): ResponderRecord {
     let record = this.#records.get(listener.listener)
     if (record === undefined) {

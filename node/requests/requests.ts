@@ -167,6 +167,11 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#endSweeps = every(clock, SWEEP_MS, () => this.#sweep(clock.now()))
   }
 
+  /** The memory of the requests that wait for replies. */
+  get waitingBytes(): number {
+    return this.#waiting.bytes
+  }
+
   #sweep(nowMs: number): void {
     const detachedMs = this.#detachedMs
     this.#detachedMs = new Map()

@@ -5,6 +5,7 @@
  * Mutations are applied to a bundle, never to the sources (test/simulation/bundle.ts).
  */
 import { type Mutation, mutate, type Patch } from '../simulation/mutation.ts'
+import { serviceMutations } from './services/mutations.ts'
 import type { FaultKind } from './swarm.ts'
 
 export const systemWorker = 'test/system/worker.ts'
@@ -262,6 +263,7 @@ export const mutations: readonly Mutation[] = [
   ...reads,
   ...sessions,
   ...sdk,
+  ...serviceMutations,
   ...machine,
   ...storage,
   ...members,

@@ -25,11 +25,13 @@ import { EPOCH_MS, SimulatedNode, type World } from './node.ts'
 import { Oracle } from './oracle.ts'
 import { Pending } from './pending.ts'
 import { type Installations, installations } from './programs.ts'
+import { noServiceCounts, type ServiceCounts } from './services/history.ts'
+import { type Services, servicesOf } from './services/services.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 import { type ActorClass, Workload } from './workload.ts'
 
 /** The events of a run, summed over many runs to measure coverage. */
-export interface RunCounts extends NemesisCounts {
+export interface RunCounts extends NemesisCounts, ServiceCounts {
   elections: number
   entries: number
   acked: number
@@ -113,6 +115,7 @@ class Run {
   readonly #nodes: SimulatedNode[]
   readonly #nemesis: Nemesis
   readonly #workload: Workload
+  readonly #services: Services | undefined
   readonly #random: Random
   #healedMs = 0
   #distantReads = 0
@@ -196,12 +199,14 @@ class Run {
         }
       },
     }
+    this.#services = guest === undefined && extension === undefined ? servicesOf(seed, swarm) : undefined
     this.#workload = new Workload({
       shared: this.#shared,
       network,
       random: workloadRandom,
       clockSkew: swarm.clockSkew,
       guest,
+      services: this.#services,
     })
     const target = { swarm, scheduler, network, trace, random: nemesisRandom, nodes: this.#nodes }
     this.#nemesis = new Nemesis({ ...target, workload: this.#workload, members, addNode, onFailure: this.#fail })
@@ -258,6 +263,7 @@ class Run {
       run: (ms, until) => this.#advance(ms, until),
       conclude: () => this.#conclude(),
     }
+    await this.#services?.check(context)
     if (extension !== undefined) await extension.check(context)
     const { trial } = this.#features
     if (trial !== undefined) await runTrial(trial, context)
@@ -327,6 +333,7 @@ class Run {
     const waiting = new Set(this.#nodes.map(({ id }) => id))
     for (const id of waiting) {
       const process = new SimulatedClient(`probe-${id}`, this.#network, this.#random.fork(), 0)
+      this.#services?.prepare(process)
       const done = () => {
         waiting.delete(id)
         this.#distantReads++
@@ -428,6 +435,7 @@ class Run {
       redeliveries,
       replies,
       requestsFailed,
+      ...(this.#services?.history.counts ?? noServiceCounts),
       tunings,
       distantReads: this.#distantReads,
       statesCompared: this.#oracle.statesCompared,

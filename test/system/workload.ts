@@ -18,6 +18,7 @@ import { Consumer, ExclusiveSubscriber, QueueConsumer, Receiver } from './consum
 import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
 import { Purger } from './purger.ts'
+import type { Services } from './services/services.ts'
 
 type CreateActor = (process: SimulatedClient, random: Random) => Actor
 
@@ -36,6 +37,7 @@ export interface WorkloadOptions {
   readonly random: Random
   readonly clockSkew: number
   readonly guest?: ActorClass | undefined
+  readonly services?: Services | undefined
 }
 
 export class Workload {
@@ -51,12 +53,13 @@ export class Workload {
 
   /** Declares the queues, and then starts all other clients. */
   start(): void {
-    const { shared } = this.#options
+    const { shared, services } = this.#options
     const creator = this.#add('declare', (process, random) => {
-      return new QueueCreator(process, shared, random, () => {
+      const first = new QueueCreator(process, shared, random, () => {
         this.isBootstrapped = true
         this.#startAll()
       })
+      return services?.before(first, shared, random) ?? first
     })
     this.#start(creator)
   }
@@ -172,7 +175,8 @@ export class Workload {
     for (const queue of shared.ledger.queues) {
       add(`${queue}r`, work.receiversPerQueue, (process, random) => new Receiver(process, shared, random, queue))
     }
-    const { guest } = this.#options
+    const { guest, services } = this.#options
+    for (const role of services?.roles(shared) ?? []) add(...role)
     if (guest !== undefined) this.startGuest('guest1', guest)
   }
 
@@ -186,6 +190,7 @@ export class Workload {
     const { network, random, clockSkew } = this.#options
     const process = new SimulatedClient(`${role.name}.${++role.starts}`, network, random.fork(), clockSkew)
     process.onReturn = () => this.#options.shared.ledger.returned()
+    this.#options.services?.prepare(process)
     role.actor = role.create(process, random.fork())
     role.actor.start()
   }

@@ -1,0 +1,20 @@
+/** The mutations of requests, which the services and their callers must detect. */
+import { type Mutation, mutate } from '../../simulation/mutation.ts'
+
+export const serviceMutations: readonly Mutation[] = [
+  mutate('end a broken stream without its error', 'a stream ends whole or with an error', [
+    'client/request/stream-receiver.ts',
+    '      this.#failure = failure\n      this.#wake()\n',
+    '      if (this.#received === 0) this.#failure = failure\n      this.#wake()\n',
+  ]),
+  mutate('try another responder after a handler has thrown', 'a request runs at most once', [
+    'node/requests/requests.ts',
+    '    if (!reply.unseen) {\n',
+    "    if (!reply.unseen && reply.code !== 'Remote') {\n",
+  ]),
+  mutate('count a stream as load after it has ended', 'nothing outlives its request', [
+    'node/requests/waiting-requests.ts',
+    '      record.load.streams--\n      if (isFailure) record.load.failed()\n',
+    '      if (isFailure) record.load.failed()\n      else record.load.streams--\n',
+  ]),
+]
