@@ -1,4 +1,4 @@
-# A pod for work on the volume of a stopped member in Kubernetes, such as a restore (docs/operations/deployment.md). The
+# A pod for work on the volume of a stopped member in Kubernetes, such as a restore (docs/operations/backup.md). The
 # claim at the end needs the name of that member's pod. The file is not in kubernetes/, because all files there are
 # applied together.
 apiVersion: v1

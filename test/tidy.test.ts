@@ -253,7 +253,6 @@ describe('the documents', () => {
     'capacity',
     'cluster',
     'errors',
-    'failures',
     'flows',
     'groups',
     'http',

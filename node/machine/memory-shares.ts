@@ -1,6 +1,6 @@
 /**
  * Estimates how much memory each user's objects take, so that an operator finds the cause of a memory alarm. The
- * sizes are those of docs/reference/capacity.md. Nothing but this report depends on them.
+ * sizes are those of docs/operations/resources.md. Nothing but this report depends on them.
  */
 import { clusterLimits } from '../../wire/model/cluster-limits.ts'
 import type { MemoryShare } from '../../wire/model/management/memory.ts'

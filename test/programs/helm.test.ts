@@ -196,7 +196,7 @@ describe('the chart', { timeout: MINUTES }, () => {
   })
 
   it("has Jobs that import the manual's definitions and back them up, and that no Service selects", async () => {
-    const page = readFileSync(path.join(root, 'docs/operations/production.md'), 'utf8')
+    const page = readFileSync(path.join(root, 'docs/operations/kubernetes.md'), 'utf8')
     const blockOf = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
     const values = parse(blockOf('yaml'))
     const { objects } = render({

@@ -62,7 +62,7 @@ export const bitFlip: Nemesis = {
 
 /**
  * Starts a node whose store is corrupt. LevelDB may then crash at each start. In that case this function follows the
- * procedure in docs/reference/failures.md: it moves the store aside.
+ * procedure in docs/operations/recovery.md: it moves the store aside.
  */
 async function startWithoutStore(target: FaultTarget, node: string): Promise<string> {
   // The node may crash for as long as it has the corrupt store, since LevelDB may read the damaged part at any time.

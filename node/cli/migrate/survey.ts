@@ -49,7 +49,7 @@ export interface Survey {
 }
 
 const EXAMPLES_MAX = 3
-/** The heap that a resident key needs beyond its bytes, as in docs/reference/capacity.md. */
+/** The heap that a resident key needs beyond its bytes, as in docs/operations/resources.md. */
 const KEY_HEAP = 360
 const heapByType: Readonly<Record<string, readonly [ofKey: number, ofRow: number]>> = {
   string: [20, 0],

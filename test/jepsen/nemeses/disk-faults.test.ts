@@ -219,7 +219,7 @@ describe('damage of synced data', () => {
     expect(target.calls).toEqual(['damage n2'])
   })
 
-  it('moves a store aside if LevelDB crashes on it, as docs/reference/failures.md prescribes', async () => {
+  it('moves a store aside if LevelDB crashes on it, as docs/operations/recovery.md prescribes', async () => {
     const target = new RecordedTarget(3)
     target.dataDirectory = dataDirectory()
     mkdirSync(path.join(target.dataDirectory, 'store'))

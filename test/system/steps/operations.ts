@@ -1,4 +1,4 @@
-/** The everyday operations whose steps are counted. Each name is a row of docs/operations/zones.md. */
+/** The everyday operations whose steps are counted. Each is in the table of docs/operations/zones.md. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'

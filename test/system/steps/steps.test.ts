@@ -61,6 +61,16 @@ function minimumOf({ needs: { commits = 0, roundTrips = 0 } }: Operation, hopsOf
   return `${commits * hopsOfCommit + 2 * roundTrips} / ${commits}`
 }
 
+/** The manual's table with a row for each operation. There, operations with equal counts share a row: `SDK: a; b. SQS: c`. */
+function listedRows(): string[] {
+  return [...page.matchAll(/^\| (.*?) (\| \d+ \/ \d+ \|.*)$/gm)].flatMap(([, titles, counts]) =>
+    titles!.split('. ').flatMap((group) => {
+      const [protocol, names] = group.split(': ')
+      return names!.split('; ').map((name) => `| ${protocol}: ${name} ${counts}`)
+    }),
+  )
+}
+
 it('operations take the hops and syncs that the manual lists', async () => {
   const rows = await SteadyCluster.run(async (cluster) => {
     const rows: string[] = []
@@ -73,7 +83,7 @@ it('operations take the hops and syncs that the manual lists', async () => {
     return rows
   })
   // A count that has risen is a regression. If one has fallen, lower it in the manual.
-  expect(rows).toEqual(page.split('\n').filter((line) => /^\|.* \d+ \/ \d+ \|$/.test(line)))
+  expect(rows.sort()).toEqual(listedRows().sort())
 })
 
 function slowDisk(nodeOf: (cluster: SteadyCluster) => SimulatedNode): Slowdown {
