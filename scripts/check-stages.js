@@ -27,6 +27,8 @@ import { spawnSync } from 'node:child_process'
 
 /** The README's line for the tests. CI runs its two commands, with lint and types between them. */
 export const README_LINE = 'npm ci && npm test'
+/** The README's fault run, which CI repeats with a fixed seed. */
+export const README_FAULTS = 'npx meshmq chaos --nemesis kill,partition --seconds 20'
 const [INSTALL, TEST] = README_LINE.split(' && ')
 
 /** jepsen-lite's exit code for an inconclusive run. A run that found a violation has a different one. */
@@ -93,6 +95,7 @@ export function stagesOf(isFull) {
       faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
       faults('faults-partition', 'linearizable', 'partition'),
       faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
+      { name: 'faults-readme', command: `${README_FAULTS} --seed 7`, budgetSeconds: 35, repeatOn: VERDICT_UNKNOWN },
       // With this seed, each fault meets hosts that run. The wait for the joined member's promotion adds 15 seconds.
       {
         ...faults('faults-embedded', 'queue', 'block,leak,restart,join,kill', '--embedded --rate 100', 10, 818),

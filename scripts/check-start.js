@@ -1,6 +1,7 @@
 /**
  * Follows the first screen of the README: starts the cluster by `npm start`, compares the output with the one in the
- * README, runs the README's program and commands against the cluster, and stops it as Ctrl-C does.
+ * README, runs the README's program and commands against the cluster, and stops it as Ctrl-C does. Then runs the
+ * README's embedded node.
  *
  * The data is in a temporary folder, so that a cluster in data/ is not touched.
  */
@@ -9,7 +10,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
-import { checkReadmeProgram, readmeBlock } from './readme.js'
+import { checkReadmeNode, checkReadmeProgram, readmeBlock } from './readme.js'
 import { CheckFailed, expect, root, runChecks, succeed } from './run.js'
 
 const READY_SECONDS_MAX = 60
@@ -45,6 +46,7 @@ try {
     ["the README's program", () => checkReadmeProgram(program, 'meshmq')],
     ["the README's commands", runCommands],
     ['Ctrl-C', interrupt],
+    ["the README's embedded node", () => checkReadmeNode(program, data)],
   ])
 } finally {
   cleanUp()

@@ -13,7 +13,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
-import { buildStage, README_LINE, stagesOf } from './check-stages.js'
+import { buildStage, README_FAULTS, README_LINE, stagesOf } from './check-stages.js'
 
 /** The time that `npm run check` should take at most on two cores, in seconds. */
 const BUDGET_SECONDS = 15 * 60
@@ -33,8 +33,9 @@ if (args.includes('--list')) {
   for (const { name, part = '', command } of stages) console.log(`${part.padEnd(20)} ${name.padEnd(25)} ${command}`)
   process.exit(0)
 }
-if (!readFileSync(path.join(root, 'README.md'), 'utf8').split('\n').includes(README_LINE)) {
-  fail(`README.md has no line '${README_LINE}', so CI would not run what a newcomer types`)
+const readme = readFileSync(path.join(root, 'README.md'), 'utf8').split('\n')
+for (const line of [README_LINE, README_FAULTS]) {
+  if (!readme.includes(line)) fail(`README.md has no line '${line}', so CI would not run what a newcomer types`)
 }
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))

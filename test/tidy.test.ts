@@ -64,6 +64,7 @@ const documents = [
   'bench/METHOD.md',
   'bench/WORKLOADS.md',
   'jepsen-lite/README.md',
+  'examples/README.md',
   ...markdownIn('docs'),
 ]
 

@@ -50,6 +50,12 @@ it.each([
   expect(pagesIn(folder).filter((page) => page !== index && !linked.includes(page))).toEqual([])
 })
 
+it('the table of examples links to every example', () => {
+  const linked = linkTargets(readText('examples/README.md')).map((target) => target.split('/')[0])
+  const examples = readdirSync(path.join(import.meta.dirname, '../../examples')).filter((name) => name !== 'README.md')
+  expect(examples.filter((name) => !linked.includes(name))).toEqual([])
+})
+
 it.each([
   ['docs/operations/monitoring.md', '## Alerts'],
   ['docs/operations/recovery.md', '## Diverged script results'],
@@ -64,7 +70,7 @@ it('the pages of the package link only to files that it contains', () => {
   const packed = [...files.filter((file) => !/^!?dist\b/.test(file)), 'README.md', 'LICENSE', 'package.json']
   expect(packed.filter((file) => /[!*]/.test(file))).toEqual([])
   const isPacked = (file: string) => packed.some((each) => `${file}/`.startsWith(`${each}/`))
-  const pages = [...packed.filter((file) => file.endsWith('.md')), ...pagesIn('docs')]
+  const pages = [...packed.filter((file) => file.endsWith('.md')), ...pagesIn('docs'), 'examples/README.md']
   const dead = pages.flatMap((page) =>
     checkLinks(readText(page), path.posix.dirname(page), isPacked).map((problem) => `${page}: ${problem}`),
   )
