@@ -3,7 +3,7 @@
  * valid runs would prove nothing.
  *
  * Each bug names the run that finds it. Some bugs are not found reliably by a run of a minute. For these the list names
- * the simulator's mutation that finds them. jepsen-lite/README.md shows which bug belongs where.
+ * the simulator's mutation that finds them.
  */
 
 export interface Edit {
