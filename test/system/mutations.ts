@@ -38,7 +38,7 @@ const router: readonly Mutation[] = [
 const sessions: readonly Mutation[] = [
   mutate('leave a session attached when its socket closes', 'a closed socket detaches its session (trap 38)', [
     'node/gateway/gateway.ts',
-    '      if (this.#sessions.get(session) === client) this.#detach(effect.to, client.login.isRevoked)\n',
+    '      if (this.#sessions.get(session) === client) this.#detach(effect.to, client.login.isRevoked, socket.wasSilent)\n',
     '',
   ]),
   mutate('keep what a session holds after it is gone', 'open deliveries return when the grace is over', [
