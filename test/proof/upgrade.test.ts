@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, it } from 'vitest'
-import { type Client, connect } from '../../client/index.ts'
+import { type Client, connect, type RequestOptions } from '../../client/index.ts'
 import { PREVIOUS_RELEASE } from '../../wire/release.ts'
 import { importReleased, releasedBin } from '../releases/released.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
@@ -67,6 +67,21 @@ async function expectStreamsWork(running: ProcessCluster, client: Client): Promi
   expect(await store.get('theme')).toMatchObject({ value: 'dark', revision })
 }
 
+/** The calls that need this build's machine version. They go to responders of both builds. */
+function newCalls(client: Client, options?: RequestOptions): Promise<unknown>[] {
+  const read = async (topic: string) => {
+    const bodies: unknown[] = []
+    for await (const { body } of client.requestStream(topic, 7, options)) bodies.push(body)
+    return bodies
+  }
+  const results = client.requestAll('who', 0, options)
+  return [
+    read('count'),
+    read('echo.old'),
+    results.then((all) => all.map((each) => (each.status === 'fulfilled' ? each.value.body : each.reason)).sort()),
+  ]
+}
+
 it.each(hasAllRuns ? [false, true] : [true])(
   'fails no call and loses nothing while nodes go from the previous release to this build, and back (TLS: %s)',
   async (hasTls) => {
@@ -84,6 +99,14 @@ it.each(hasAllRuns ? [false, true] : [true])(
       const take = ({ body }: { readonly body: unknown }) => got[name as keyof typeof got].push(body as number)
       await client.subscribe('load', take, { queue: `for-${name}`, concurrency: 100 })
       await client.respond(`echo.${name}`, ({ body }) => body)
+      await client.respond('who', () => name)
+    }
+    await present.respond('count', async function* () {
+      yield* [1, 2, 3]
+    })
+    const expectUnsupported = async () => {
+      const ends = await Promise.allSettled(newCalls(present, { timeoutMs: 50 }))
+      for (const end of ends) expect(end).toMatchObject({ reason: { code: 'Unsupported', outcome: 'not-applied' } })
     }
     let sent = 0
     let isOver = false
@@ -91,23 +114,27 @@ it.each(hasAllRuns ? [false, true] : [true])(
       if (isOver) return
       const number = sent++
       tracker.track('publish', (number % 2 === 0 ? old : present).publish('load', number))
-      tracker.track('request to the present client', old.request('echo.present', number), ({ body }) =>
-        expect(body).toBe(number),
-      )
-      tracker.track('request to the old client', present.request('echo.old', number), ({ body }) =>
-        expect(body).toBe(number),
-      )
+      for (const [from, client] of Object.entries({ old, present })) {
+        for (const to of ['old', 'present']) {
+          const request = client.request(`echo.${to}`, number)
+          tracker.track(`request from ${from} to ${to}`, request, ({ body }) => expect(body).toBe(number))
+        }
+      }
       void running.pause(10).then(tick)
     }
     tick()
     const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
+    await expectUnsupported()
     await running.restart(n1)
     await running.restart(n2)
     // A node may go back to the release as long as the cluster follows the release's rules.
     await running.restart(n1, released)
     await running.restart(n1)
     await running.restart(n3)
+    await expectUnsupported()
     await running.upgrade()
+    expect(await Promise.all(newCalls(present))).toEqual([[1, 2, 3], [7], ['old', 'present']])
+    expect(await present.responders('who')).toHaveLength(2)
     const sentBefore = sent
     await eventually(() => sent > sentBefore + 20, { what: 'the load goes on under the new rules' })
     isOver = true
