@@ -1,5 +1,5 @@
 /**
- * Checks requests and replies.
+ * Checks requests and replies. request-calls.ts has the rules of streams, cancellations and `requestAll`.
  *
  * - `crossed`: a request got the reply to another one.
  * - `forged`: a request got a reply that no responder gave.
@@ -25,6 +25,7 @@ import {
   resultOf,
   timeOf,
 } from './operations.ts'
+import { checkCalls } from './request-calls.ts'
 
 /** A topic without responders, for the whole run. */
 export const NO_RESPONDER_TOPIC = 'rr.nobody'
@@ -60,6 +61,7 @@ export function checkRequestReply(
   const anomalies = [...requests.flatMap(checkRequest), ...unrequested(requests, byId), ...operations.flatMap(unheard)]
   const are = (as: string) => requests.filter((each) => each.as === as)
   const late = are('unknown').filter(({ served }) => served.length > 0)
+  const calls = checkCalls(history, operations)
   const counts = {
     ...countOf(operations, 'request'),
     replied: are('replied').length,
@@ -68,8 +70,9 @@ export function checkRequestReply(
     noResponders: are('refused').filter((each) => codeOf(each) === 'NoResponders').length,
     unknown: are('unknown').length,
     servedAndUnknown: late.length,
+    ...calls.counts,
   }
-  return resultOf(anomalies, counts, isDrained(operations, concurrency))
+  return resultOf([...anomalies, ...calls.anomalies], counts, isDrained(operations, concurrency))
 }
 
 function requestsOf(operation: OperationRecord, byId: ReadonlyMap<Json, readonly Event[]>): Request[] {

@@ -227,13 +227,21 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/requests/requests.js',
-        find: 'new ResponderPicker(machine, this.#handover)',
+        find: 'new ResponderPicker(node, machine,',
         replace:
-          'new ResponderPicker({ sessions: { listeners: (topic) => machine.sessions.listeners(topic).filter(({ to }) => to.node === node) } }, this.#handover)',
+          'new ResponderPicker(node, { sessions: { listeners: (topic) => machine.sessions.listeners(topic).filter(({ to }) => to.node === node) } },',
       },
     ],
     finder: { workload: 'request-reply', nemesis: 'none', seconds: 8, seed: 1 },
     anomalies: ['unheard'],
+    quick: true,
+  },
+  {
+    name: 'requestAll to any responder',
+    rule: 'requestAll reaches each responder once, and no other in its place',
+    edits: [{ file: 'node/requests/requests.js', find: 'isAddressed: listener > 0', replace: 'isAddressed: false' }],
+    finder: { workload: 'request-reply', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['served twice'],
     quick: true,
   },
   {

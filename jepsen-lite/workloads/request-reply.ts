@@ -2,7 +2,7 @@
  * Requests and replies: every process is requester and responder. One operation sends several at once. Some have such a
  * short timeout that their replies come late, while the others still wait, and no reply may reach another request. Some
  * topics have many responders, some one, some none, and some only now and then. check/request-reply.ts checks the
- * history.
+ * history. request-calls.ts adds streams, cancellations and `requestAll`.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, MeshError, type Message, type Subscription } from '../../client/index.ts'
@@ -23,6 +23,7 @@ import type {
 import { connectClient } from './clients.ts'
 import { DRAIN } from './draining.ts'
 import { type Body, inspect, padded } from './padding.ts'
+import { Calls, drawCall } from './request-calls.ts'
 
 const COMMON = 'rr.common'
 const TOGGLED = 'rr.toggled'
@@ -44,10 +45,10 @@ const PADDING_MAX = 1023 * 1024
 
 export const requestReply: Workload = {
   name: 'request-reply',
-  about: 'each reply reaches the request it belongs to, and a request is served at most once; NoResponders',
+  about: 'each reply reaches the request it belongs to, and a request is served at most once; streams are whole',
   concurrency: 8,
   rate: 120,
-  minSuccesses: { request: 200 },
+  minSuccesses: { request: 200, call: 20 },
   livenessOperation: 'request',
   hasMixedSizes: true,
   // Requests are never written to disk.
@@ -63,7 +64,9 @@ export const requestReply: Workload = {
       const responder = new Responders(client, context)
       await responder.listen(COMMON)
       await responder.listen(topicOf(context.slot))
-      return new RequestReplyClient(client, responder, context)
+      const calls = new Calls(client, context)
+      await calls.respond()
+      return new RequestReplyClient(client, responder, calls, context)
     } catch (error) {
       await client.close()
       throw error
@@ -80,6 +83,8 @@ function generator({ random, concurrency, drawShape }: GeneratorContext): Operat
       const state = slots[slot]!
       const { rng } = state
       if (rng.chance(0.05)) return { f: rng.pick(['listen', 'mute']), value: null }
+      const id = () => slot + concurrency * state.requested++
+      if (rng.chance(0.2)) return { f: 'call', value: drawCall(rng, id()) }
       const topics = [
         COMMON,
         TOGGLED,
@@ -87,7 +92,6 @@ function generator({ random, concurrency, drawShape }: GeneratorContext): Operat
         topicOf(rng.below(concurrency)),
         topicOf(rng.below(concurrency)),
       ]
-      const id = () => slot + concurrency * state.requested++
       const requests = Array.from({ length: rng.between(1, 3) }, () => ({
         ...request(rng, id(), rng.pick(topics)),
         ...(drawShape && limited(drawShape())),
@@ -150,14 +154,16 @@ class Responders {
 class RequestReplyClient implements WorkloadClient {
   readonly #client: Client
   readonly #responders: Responders
+  readonly #calls: Calls
   readonly #context: ClientContext
   /** How often the client lost its connection or its session. */
   #losses = 0
   #drains = 0
 
-  constructor(client: Client, responders: Responders, context: ClientContext) {
+  constructor(client: Client, responders: Responders, calls: Calls, context: ClientContext) {
     this.#client = client
     this.#responders = responders
+    this.#calls = calls
     this.#context = context
     this.#countLosses()
   }
@@ -165,6 +171,7 @@ class RequestReplyClient implements WorkloadClient {
   async invoke({ f, value }: Operation): Promise<Completion> {
     try {
       if (f === 'request') return await this.#requests(fields(value).requests as readonly Json[])
+      if (f === 'call') return await this.#calls.invoke(fields(value))
       if (f === 'drain') return await this.#drain()
       if (f === 'listen') await this.#responders.listen(TOGGLED)
       else await this.#responders.mute(TOGGLED)
@@ -205,7 +212,7 @@ class RequestReplyClient implements WorkloadClient {
     // Make one round trip and ignore its result, so that the responder's client has noticed any disconnection.
     await probe(this.#client)
     if (this.#losses > losses) return { type: 'fail', error: 'Connection: the responder was disconnected for a while' }
-    return { type: 'ok', value: { unheard } }
+    return { type: 'ok', value: { unheard, running: await this.#calls.leftRunning() } }
   }
 
   async #countLosses(): Promise<void> {
