@@ -56,6 +56,7 @@ export const FrameKind = {
   removed: 80,
   heard: 81,
   feedback: 82,
+  leader: 83,
   // Both sides send heartbeats, to show that the connection is alive.
   heartbeat: 96,
 } as const

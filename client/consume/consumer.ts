@@ -9,7 +9,8 @@
  *    confirmed that this client still holds the buffered messages.
  * 3. The hello frame lists the deliveries that the client holds. The cluster requeues any delivery that arrives later.
  * 4. A message is not dispatched if too little of its lease may be left. The lease is renewed first.
- * 5. Dispatching also pauses after a long block of the event loop, during which the node may have detached the session.
+ * 5. Dispatching also pauses after a long block of the event loop, during which the node may have detached the session,
+ *    and while an embedded node has no leader.
  */
 
 import { Deque } from '../../wire/collections/deque.ts'

@@ -216,6 +216,7 @@ export class Gateway implements ClientEffects {
   }
 
   open(): void {
+    if (this.#closed?.code === 'NoQuorum') this.#tellHost(true)
     this.#closed = undefined
   }
 
@@ -236,6 +237,13 @@ export class Gateway implements ClientEffects {
     for (const socket of this.#sockets) {
       if (!this.#hostSockets.has(socket) || !attached.has(socket))
         fault(socket, this.#closed.code, this.#closed.message)
+    }
+    this.#tellHost(false)
+  }
+
+  #tellHost(hasLeader: boolean): void {
+    for (const session of this.#sessions.values()) {
+      if (this.#hostSockets.has(session.socket)) session.send(encodeSessionFrame(FrameKind.leader, { hasLeader }))
     }
   }
 

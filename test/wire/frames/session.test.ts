@@ -53,6 +53,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.removed]: { consumer: 4098, delivery: 3 },
   [FrameKind.broadcast]: [['listen', 1, 'a.*']],
   [FrameKind.feedback]: [['token', 1]],
+  [FrameKind.leader]: { hasLeader: false },
   [FrameKind.heard]: [['missed', 1, 3]],
   [FrameKind.fault]: { code: 'Unauthorized', message: 'no' },
   [FrameKind.goodbye]: { graceMs: 5000 },
@@ -146,6 +147,7 @@ describe('kinds of frames', () => {
       removed: 80,
       heard: 81,
       feedback: 82,
+      leader: 83,
       heartbeat: 96,
     })
   })
