@@ -47,6 +47,8 @@ export class Responders {
   readonly #byListener = new Map<number, Responder>()
   /** Counts the requests that name no listener, which the matching responders take in turn. */
   #turn = 0
+  /** The listeners of closed responders whose `unlisten` could not be sent. They would stay as long as the session. */
+  readonly #stillRegistered: number[] = []
   readonly #permissions: PermissionWatch
 
   constructor(context: SessionContext, permissions: PermissionWatch) {
@@ -111,6 +113,7 @@ export class Responders {
   sessionLost(error: MeshError): void {
     this.incoming.abandon(error)
     this.#byListener.clear()
+    this.#stillRegistered.length = 0
     for (const responder of this.#responders) {
       responder.listener = undefined
       responder.resource.sessionLost()
@@ -140,23 +143,28 @@ export class Responders {
   async close(responder: Responder, timeoutMs: number): Promise<void> {
     const { clock } = this.#context
     const untilMs = clock.now() + timeoutMs
-    if (responder.listener !== undefined)
-      await within(clock, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS), this.#unregister(responder))
+    if (responder.listener !== undefined) await this.#unregister(responder, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS))
     this.#remove(responder)
     await within(clock, Math.max(0, untilMs - clock.now()), this.incoming.open.drained(responder))
     this.incoming.release(responder)
     responder.end(undefined)
   }
 
-  async #unregister(responder: Responder): Promise<void> {
+  async #unregister(responder: Responder, timeoutMs?: number): Promise<void> {
     const { listener } = responder
     responder.listener = undefined
-    if (listener !== undefined) await this.#unlisten(listener)
+    if (listener !== undefined) await this.#unlisten(listener, timeoutMs)
   }
 
-  /** The command has no timeout: a listener that stayed would be listed, and get requests, as long as its session lives. */
-  #unlisten(listener: number): Promise<unknown> {
-    return this.#context.command({ type: 'unlisten', listener }, Number.POSITIVE_INFINITY).catch(() => {})
+  #unlisten(listener: number, timeoutMs = this.#context.commandTimeoutMs): Promise<unknown> {
+    return this.#context.command({ type: 'unlisten', listener }, timeoutMs).catch(({ code, outcome }: MeshError) => {
+      if (outcome === 'not-applied' && code !== 'NotFound') this.#stillRegistered.push(listener)
+    })
+  }
+
+  attached(): void {
+    this.incoming.attached()
+    for (const listener of this.#stillRegistered.splice(0)) void this.#unlisten(listener)
   }
 
   async listen(responder: Responder): Promise<void> {

@@ -58,6 +58,11 @@ export class ResponderRecord {
     return this.#total
   }
 
+  /** Lets a pattern that is counted among the others get counts of its own, once there is room. */
+  forgetTotal(): void {
+    this.#total = undefined
+  }
+
   get #current(): RequestCounts {
     this.intervals[0] ??= noRequests()
     return this.intervals[0]
@@ -118,6 +123,7 @@ export class RequestStats {
     for (const record of this.#records.values()) {
       record.intervals.unshift(...new Array<undefined>(passed))
       record.intervals.splice(INTERVALS)
+      record.forgetTotal()
       if (record.isIdle) this.#records.delete(record.listener)
       else unused.delete(record.pattern)
     }
@@ -142,20 +148,26 @@ export class RequestStats {
     return { seconds, withoutResponder: this.withoutResponder - first.withoutResponder, isComplete, listeners }
   }
 
-  /** `listeners` are those of the whole cluster. Their patterns get series before their first request. */
+  /**
+   * `listeners` are those of the whole cluster. Their patterns get series before their first request, as far as the
+   * patterns with requests leave room.
+   */
   async metrics(listeners: Iterable<Listener>, node: string): Promise<RequestMetrics> {
     const rows = new Map<RequestCounts, { inFlight: number; responders: number }>()
     const rowOf = (counts: RequestCounts) => {
       if (!rows.has(counts)) rows.set(counts, { inFlight: 0, responders: 0 })
       return rows.get(counts)!
     }
-    await inSlices(this.#clock, this.#records.values(), ({ total, load }) => (rowOf(total).inFlight += load.inFlight))
-    await inSlices(this.#clock, listeners, ({ pattern, to }) => {
-      rowOf(this.totalOf(pattern)).responders += Number(to.node === node)
+    await inSlices(this.#clock, this.#records.values(), (record) => {
+      if (record.load.inFlight > 0) rowOf(record.total).inFlight += record.load.inFlight
     })
-    const hasOthers = rows.has(this.#others) || this.#others.outcomes.some((count) => count > 0)
-    const totals = [...this.#totals, ...(hasOthers ? [[undefined, this.#others] as const] : [])]
-    const patterns = totals.map(([pattern, counts]) => ({ pattern, counts, ...rowOf(counts) }))
+    const totals = new Map<string | undefined, RequestCounts>(this.#totals)
+    await inSlices(this.#clock, listeners, ({ pattern, to }) => {
+      if (!totals.has(pattern) && totals.size < PATTERNS_MAX) totals.set(pattern, noRequests())
+      rowOf(totals.get(pattern) ?? this.#others).responders += Number(to.node === node)
+    })
+    if (rows.has(this.#others) || this.#others.outcomes.some((count) => count > 0)) totals.set(undefined, this.#others)
+    const patterns = [...totals].map(([pattern, counts]) => ({ pattern, counts, ...rowOf(counts) }))
     return { patterns, withoutResponder: this.withoutResponder }
   }
 }

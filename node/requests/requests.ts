@@ -75,7 +75,10 @@ const RESPONDER_WAIT_SHARE = 0.8
  * in peer timeouts.
  */
 const BETWEEN_NODES_TIMEOUTS = 10
-/** How long after a requester has arrived its previous node may still hand its requests over, in peer timeouts. */
+/**
+ * How long after a requester has arrived its previous node may still hand its requests over, in peer timeouts, if that
+ * node is no longer connected. A connected one may be slow, and gets `BETWEEN_NODES_TIMEOUTS`.
+ */
 const HANDOVER_TIMEOUTS = 2
 /** A request fails with `Overloaded` once this many responders have declined it. */
 const DECLINES_MAX = 2
@@ -124,6 +127,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    * the session's previous node has handed over the request.
    */
   readonly #arrivedMs = new Map<number, number>()
+  /** The node from which each session was detached last, and when. It is kept as long. */
+  readonly #left = new Map<number, { readonly node: string; readonly atMs: number }>()
   /** Since when each requester with pending requests has been detached. */
   #detachedMs = new Map<number, number>()
   readonly #responders: Responders
@@ -191,6 +196,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (this.stats.sweep(nowMs)) this.#picker.forgetRotations()
     for (const [session, atMs] of this.#arrivedMs)
       if (nowMs - atMs >= this.#betweenNodesMs) this.#arrivedMs.delete(session)
+    for (const [session, { atMs }] of this.#left) if (nowMs - atMs >= this.#betweenNodesMs) this.#left.delete(session)
   }
 
   stop(): void {
@@ -266,13 +272,19 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** The request has ended, or was lost with the requester's previous node, or that node is still handing it over. */
   #feedbackForUnknown(requester: number, request: number, feedback: Feedback): void {
-    const { clock, gateway, peerTimeoutMs } = this.#options
-    const expiresMs = (this.#arrivedMs.get(requester) ?? Number.NEGATIVE_INFINITY) + HANDOVER_TIMEOUTS * peerTimeoutMs
-    const arrive = () => this.#feedback(requester, request, feedback)
-    if (expiresMs > clock.now()) {
+    const { clock, gateway, mesh, peerTimeoutMs } = this.#options
+    const park = (expiresMs: number, arrive: () => void) => {
       if (this.#parked.isHalfFree) this.#parked.hold(requester, { bytes: 0, expiresMs, arrive, expire: () => {} })
-    } else if (feedback[0] === 0)
-      gateway.session(requester)?.replied([request, null, 'Connection', 'the stream was lost'])
+    }
+    const previous = this.#left.get(requester)?.node
+    const waitMs = previous && mesh.connected(previous) ? this.#betweenNodesMs : HANDOVER_TIMEOUTS * peerTimeoutMs
+    const expiresMs = (this.#arrivedMs.get(requester) ?? Number.NEGATIVE_INFINITY) + waitMs
+    if (expiresMs > clock.now()) return park(expiresMs, () => this.#feedback(requester, request, feedback))
+    if (feedback[0] !== 0) return
+    const problem = 'the stream was lost'
+    gateway.session(requester)?.replied([request, null, 'Connection', problem])
+    // If the stream is handed over after all, it must end at its responder too.
+    park(clock.now() + STREAM_SILENCE_MS, () => this.#lost(requester, request, problem))
   }
 
   responders(pattern: string): Promise<ListenerRow[]> {
@@ -338,6 +350,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   perform(effect: Effect): void {
     if (effect.type === 'attached') this.#attached(effect.to)
     else if (effect.type === 'detached') {
+      if (effect.reason === 'moved')
+        this.#left.set(effect.to.session, { node: effect.to.node, atMs: this.#options.clock.now() })
       this.#absent.detached(effect.to.session, effect.reason === 'closed' || effect.reason === 'expired')
     }
   }
@@ -519,6 +533,13 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (reply.nonce !== waiting.nonce) return
     const nowMs = this.#options.clock.now()
     if (reply.isPart) return this.#passPart(reply, waiting, nowMs)
+    if (reply.message !== null && this.#options.gateway.session(requester)?.hasRoomForReplies === false) {
+      return this.#lost(
+        requester,
+        request,
+        'the reply was dropped, since too many others wait for the client to read them',
+      )
+    }
     if (!reply.unseen) {
       waiting.end(outcomeOf(reply), nowMs)
       return this.#finish(reply)

@@ -19,14 +19,12 @@ it('a host starts no prefetched message while its node has no leader, and goes o
   const first = new Promise<void>((resolve) => {
     finishFirst = resolve
   })
-  await jobs.consume(({ body }) => first.finally(() => started.add(body)), { concurrency: 1, prefetch: 2 })
-  await eventually(async () => (await jobs.stats()).unsettled === 2)
+  await jobs.consume(({ body }) => started.add(body) && first, { concurrency: 1, prefetch: 2 })
+  await eventually(async () => started.has(1) && (await jobs.stats()).unsettled === 2)
 
-  // The node closes the sockets of other clients when it tells its host.
-  const remote = await connect(mesh.url('n1'), { logger: false, reconnect: false })
-  const statuses = remote.status()
   await mesh.stopNode('n2')
-  for await (const _ of statuses);
+  // The node refuses other clients when it tells its host.
+  await expect(connect(mesh.url('n1'), { logger: false, reconnect: false })).rejects.toThrow('has no leader')
   await host.request('ping', 0)
   finishFirst()
   await host.request('ping', 0)

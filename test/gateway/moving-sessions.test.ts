@@ -17,6 +17,7 @@ import { Requests } from '../../node/requests/requests.ts'
 import { ShutdownHandover } from '../../node/requests/shutdown-handover.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import type { RepliedItem, RequestedItem } from '../../wire/frames/requests.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
 import { type Client, World } from '../machine/support/world.ts'
 import { FakeSocket, sessionOn, turn } from './fake-client.ts'
@@ -188,6 +189,42 @@ class Cluster {
     return (this.sockets.get(`${client.session} ${node}`)!.values(kind) as unknown[][]).flat()
   }
 }
+
+describe('a stream whose requester has moved before its previous node hands it over', () => {
+  async function moved() {
+    const cluster = new Cluster()
+    for (const { machine } of [cluster.world, ...cluster.nodes.values()]) machine.raise(MACHINE_VERSION)
+    const [requester, responder] = [cluster.client('n1'), cluster.responder('n3')]
+    cluster.on('n1').requests.ask(cluster.on('n1').session(requester), [[1, 'a', 60_000, message, 100, 0]])
+    const [[token]] = (await cluster.requested(responder, 'n3')) as [RequestedItem]
+    cluster.move(requester, 'n2', 'n1')
+    await cluster.clock.advance(3_000)
+    const credit = () =>
+      cluster.on('n2').requests.ask(cluster.on('n2').session(requester), [[1, '', 0, message, 0, 0, 0, 0, 100]])
+    const handOver = async () => {
+      cluster.cut.clear()
+      cluster.catchUp()
+      await cluster.requested(responder, 'n3')
+      return cluster.sockets.get(`${responder.session} n3`)!.values(FrameKind.feedback).flat()
+    }
+    return { cluster, requester, token, credit, handOver }
+  }
+
+  it('waits for a node that is slow', async () => {
+    const { cluster, requester, token, credit, handOver } = await moved()
+    credit()
+    expect(await handOver()).toEqual([[token, 0, 0, 0, 0, 100]])
+    expect(await cluster.replied(requester, 'n2')).toEqual([])
+  })
+
+  it('is lost if that node is gone, and ends at its responder if it comes after all', async () => {
+    const { cluster, requester, token, credit, handOver } = await moved()
+    cluster.cut.add('n1')
+    credit()
+    expect(await cluster.replied(requester, 'n2')).toEqual([[1, null, 'Connection', 'the stream was lost']])
+    expect(await handOver()).toEqual([[token, 1]])
+  })
+})
 
 describe('a reply to a requester that has moved', () => {
   async function asked() {

@@ -280,6 +280,28 @@ describe('requests that wait', () => {
     expect(await nodes.requested(responder)).toEqual([])
   })
 
+  it('fail at once if their replies would make the node disconnect the requester', async () => {
+    const { nodes, requester, responder } = pair()
+    for (const request of [1, 2]) nodes.ask(requester, request, 'a')
+    const requested = await nodes.requested(responder)
+    nodes.sessions.get(requester.session)!.socket.bufferedBytes = 3_000_000_000
+    nodes.on('n2').answer(requested.map(([token]) => [token, message]))
+    expect(await nodes.replied(requester)).toEqual([
+      [1, message],
+      [2, null, 'Connection', expect.stringContaining('dropped')],
+    ])
+  })
+
+  it('have metrics of their own pattern beside many patterns without requests', async () => {
+    const { nodes, requester, responder } = pair()
+    for (let i = 0; i < 300; i++) responder.control({ type: 'listen', pattern: `idle.${i}` })
+    responder.control({ type: 'listen', pattern: 'busy' })
+    await nodes.on('n1').metrics()
+    nodes.ask(requester, 1, 'busy')
+    const { patterns } = await nodes.on('n1').metrics()
+    expect([patterns.length, patterns.find(({ inFlight }) => inFlight > 0)?.pattern]).toEqual([201, 'busy'])
+  })
+
   const waiting = (bytes: number, expiresMs = 1_000) => new Waiting('a', new Uint8Array(bytes), expiresMs)
 
   it('take a limited amount of memory on a node, however many sessions send them', () => {

@@ -180,7 +180,7 @@ export const areas: readonly Area[] = [
   nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
   nodeArea('adapter-shared', 'net listeners', {
     folder: 'node/adapters/shared',
-    files: { 'client/index.ts': ['node'] },
+    files: { 'client/index.ts': ['node'], 'client/raw/index.ts': ['node/adapters/shared/host.ts'] },
     packages: { node: ['node'] },
   }),
   { ...adapterArea, isPerSubfolder: true },
