@@ -341,7 +341,6 @@ export class Node {
       random: Math.random,
       dial: (url: string, timeoutMs: number, to: DialHandlers) =>
         dialPeer(url, timeoutMs, to, { clocks: this.#clocks, tls: this.#certificates }),
-      peers: new Map(),
       logger,
       bufferBytesMax: peerBufferBytesMax,
       ...connectionTimersOf(this.config),
@@ -469,7 +468,7 @@ export class Node {
 
   /** Has the cluster remove this node, and then stops it. Rejects with MeshError, and the node then keeps running. */
   async leave(): Promise<void> {
-    await this.#core.roster.own.leave()
+    await this.#core.membershipService.own.leave()
     await this.stop()
   }
 

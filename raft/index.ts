@@ -27,7 +27,7 @@ export type {
   StateMachine,
   Transport,
 } from './base/ports.ts'
-export { type Electorate, reachedByQuorum } from './base/quorum.ts'
+export { type Electorate, majorityOf, reachedByQuorum } from './base/quorum.ts'
 export type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
 export {
   type Entry,

@@ -23,6 +23,7 @@ import { NodeBucket } from '../bucket/bucket.ts'
 import { firstShareOf } from '../checkpointing/checkpointer.ts'
 import { Checkpointing } from '../checkpointing/checkpointing.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
+import { foundersOf } from '../config/config.ts'
 import { peerTimeoutOf } from '../config/peer-timeout.ts'
 import { FreeSpace } from '../disk/free-space.ts'
 import type { ClientSession } from '../gateway/client-session.ts'
@@ -35,7 +36,7 @@ import type { Admission } from '../members/admission.ts'
 import { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { MemberReplacer } from '../members/member-replacer.ts'
 import { MembershipOperations } from '../members/membership-operations.ts'
-import { Roster } from '../members/roster.ts'
+import { MembershipService } from '../members/membership-service.ts'
 import { AlarmReporter } from '../memory/alarm-reporter.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
@@ -82,7 +83,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly operations: MembershipOperations
   readonly replacer: MemberReplacer
   readonly addresses: AddressBook
-  readonly roster: Roster
+  readonly membershipService: MembershipService
   readonly gateway: Gateway
   readonly requests: Requests
   readonly services = {
@@ -125,6 +126,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.addresses = new AddressBook({
       config,
       mesh: this.mesh,
+      needsLogin: () => !this.access.isOpen,
       applied: () => this.replica.membership,
       newest: () => this.replica.driver.status().membership,
     })
@@ -153,7 +155,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.machineUpgrade = this.#makeMachineUpgrade()
     this.operations = this.#makeOperations()
     this.replacer = this.#makeReplacer()
-    this.roster = this.#makeRoster()
+    this.membershipService = this.#makeMembershipService()
     this.gateway = this.#makeGateway()
     this.broadcasts = new Broadcasts({
       clock: options.clock,
@@ -178,7 +180,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly #onFatal = (error: unknown): void => this.fail(error)
 
   get admission(): Admission {
-    return this.roster.admission
+    return this.membershipService.admission
   }
 
   #makeSpace(): FreeSpace {
@@ -409,6 +411,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     return new MembershipOperations({
       clock,
       own: config.id,
+      isSoleFounder: foundersOf(config).length === 1,
       addresses: this.addresses,
       identify: (url) => mesh.call(url, 'identify'),
       hasRoomForId: (id) =>
@@ -435,15 +438,26 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeRoster(): Roster {
+  #makeMembershipService(): MembershipService {
     const { clock, config, failsWhenRemoved, mesh, vanishedAfterMs } = this.#options
     const { addresses, operations, replica } = this
     const onRemoved = (): void => {
-      const what = `node '${config.id}' was removed from the cluster: empty its data directory to let it join again`
+      const advice = 'to bring it back, empty its data directory, and start it with the option join'
+      const what = `node '${config.id}' was removed from the cluster: ${advice}`
       if (failsWhenRemoved) this.fail(new MeshError('Precondition', what))
     }
     const onFatal = this.#onFatal
-    return new Roster({ clock, config, vanishedAfterMs, replica, mesh, addresses, operations, onRemoved, onFatal })
+    return new MembershipService({
+      clock,
+      config,
+      vanishedAfterMs,
+      replica,
+      mesh,
+      addresses,
+      operations,
+      onRemoved,
+      onFatal,
+    })
   }
 
   #makeGateway(): Gateway {
@@ -509,7 +523,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       stalledGroups: this.#stalledGroups,
       machineUpgrade: this.machineUpgrade,
       addresses: this.addresses,
-      ownMembership: this.roster.own,
+      ownMembership: this.membershipService.own,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,
       isWriteStalled: () => isWriteStalled?.() ?? false,
@@ -557,7 +571,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.#divergenceGuard.start()
     this.addresses.update()
     this.mesh.start(this)
-    this.roster.start()
+    this.membershipService.start()
     this.readiness.onRole(this.replica.role)
   }
 
@@ -583,7 +597,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const hasFailed = this.#failure !== undefined
     this.readiness.close(new MeshError('Closed', 'the node is stopped'))
     this.replacer.stop()
-    this.roster.stop()
+    this.membershipService.stop()
     this.machineUpgrade.stop()
     this.#divergenceGuard.stop()
     if (!hasFailed && this.replica.ready) await this.#drain()

@@ -2,7 +2,7 @@
  * The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading.
  */
 
-import { isSameMember, type Member, type PeerStatus, type RaftStatus } from '../../raft/index.ts'
+import { isSameMember, type Member, majorityOf, type PeerStatus, type RaftStatus } from '../../raft/index.ts'
 import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
 import { isMarker } from '../../wire/model/links/marker.ts'
 import { SCHEDULES_WARNING } from '../../wire/model/management/problems.ts'
@@ -33,7 +33,7 @@ import type { FreeSpace } from '../disk/free-space.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/table/row.ts'
 import { type Boot, type Machine, PAGE_BYTES, type QueueView } from '../machine/index.ts'
-import type { AddressBook } from '../members/address-book.ts'
+import { type AddressBook, hasAddresses } from '../members/address-book.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
@@ -213,7 +213,10 @@ export class StatusReporter implements AdminSource, StatusReport {
     const warnings: string[] = []
     const unaddressedIds = unaddressed(replica.membership, (id) => addresses.urlOf(id))
     if (unaddressedIds.length > 0) {
-      warnings.push(`no address of ${unaddressedIds.join(', ')}: name every member in the --cluster of every node`)
+      const advice = hasAddresses(replica.membership)
+        ? "start each with --join, or run 'meshmq cluster add ID URL'"
+        : "finalize the upgrade with 'meshmq cluster upgrade'"
+      warnings.push(`no address of ${unaddressedIds.join(', ')}: ${advice}`)
     }
     for (const id of addresses.ids()) {
       const stored = id === config.id || mesh.connected(id) ? undefined : addresses.overridden(id)
@@ -224,9 +227,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const voters = replica.membership!.voters.length
     // A single node is no cluster that has lost its redundancy.
     if (voters > 1 && this.#spareVoters() < 1) {
-      warnings.push(
-        `no further voter may fail: the cluster needs ${Math.floor(voters / 2) + 1} of its ${voters} voters`,
-      )
+      warnings.push(`no further voter may fail: the cluster needs ${majorityOf(voters)} of its ${voters} voters`)
     }
     return warnings
   }

@@ -2,8 +2,11 @@
  * Knows where the other nodes are, and tells the mesh whom to dial. An entry of the option `cluster` comes first, so
  * that an operator can always correct an address. Next is the newest membership in the log, and then the applied one,
  * whose members may still be needed to commit their own removal.
+ *
+ * A membership's addresses are used only if it lists this directory where it runs. A directory that runs elsewhere may be
+ * a copy, which must never reach the original cluster. It dials what its options name, and the leader that those name.
  */
-import { allMembers, type Membership } from '../../raft/index.ts'
+import { allMembers, isSameMember, type Member, type Membership } from '../../raft/index.ts'
 import { featureVersions } from '../../wire/features.ts'
 import { isDialable, isLoopbackUrl } from '../config/address.ts'
 import { dialedUrl, type NodeConfig } from '../config/config.ts'
@@ -12,7 +15,9 @@ import type { Mesh } from '../peers/mesh.ts'
 
 export interface AddressBookOptions {
   readonly config: NodeConfig
-  readonly mesh: Pick<Mesh, 'follow' | 'urlOf'>
+  readonly mesh: Pick<Mesh, 'follow' | 'self' | 'urlOf'>
+  /** Whether clients must log in. */
+  readonly needsLogin: () => boolean
   readonly applied: () => Membership | undefined
   readonly newest: () => Membership | undefined
 }
@@ -77,6 +82,12 @@ export class AddressBook {
     return dialedUrl(url, this.#options.config.tls)
   }
 
+  /** Whether the newest membership has another address for this directory than the one at which it runs. */
+  get hasMoved(): boolean {
+    const own = this.#ownIn(allMembers(this.#options.newest()))
+    return own !== undefined && !this.#isHere(own)
+  }
+
   /** The stored address of a member, if the option `cluster` overrides it with another one. */
   overridden(id: string): string | undefined {
     const stored = this.#stored(id)
@@ -85,18 +96,20 @@ export class AddressBook {
 
   /**
    * Whether the handshake alone shows that a node at this address belongs to the cluster's operator. The default secret
-   * is public, and a CA may sign certificates for others than members.
+   * is public, and a CA may sign certificates for others than members. A member reads all data, so a local process may
+   * become one only if it could read that as a client too.
    */
   trusts(url: string): boolean {
     const { hasSecret, loopbackOnly, proxyProtocol } = this.#options.config
-    return hasSecret || (loopbackOnly && proxyProtocol.length === 0 && isLoopbackUrl(url))
+    if (hasSecret) return true
+    return loopbackOnly && proxyProtocol.length === 0 && isLoopbackUrl(url) && !this.#options.needsLogin()
   }
 
   /**
    * A node of the cluster may have become a member while this node was away, and may need its vote. The handshake has
    * refused the nodes of other clusters.
    */
-  ofGuest({ node, clusterId, url }: PeerIdentity): string | undefined {
+  ofUnlisted({ node, clusterId, url }: PeerIdentity): string | undefined {
     const isTrusted = clusterId !== undefined && url !== undefined && this.trusts(url)
     return this.#configured(node) ?? (isTrusted ? this.toDial(url) : undefined)
   }
@@ -109,7 +122,21 @@ export class AddressBook {
   /** While a new directory replaces a voter, the address is the learner's. */
   #stored(id: string): string | undefined {
     const { applied, newest } = this.#options
-    const members = [...allMembers(applied()), ...allMembers(newest())]
+    const members = [applied(), newest()].flatMap((membership) => {
+      const own = this.#ownIn([...allMembers(membership), ...(membership?.removed ?? [])])
+      return own !== undefined && this.#isHere(own) ? allMembers(membership) : []
+    })
     return members.findLast((member) => member.id === id && member.url !== undefined)?.url
+  }
+
+  #ownIn(members: readonly Member[]): Member | undefined {
+    const { node: id, incarnation } = this.#options.mesh.self
+    return members.find((member) => isSameMember(member, { id, incarnation }))
+  }
+
+  /** A change between `ws` and `wss` is no move. */
+  #isHere({ url }: Member): boolean {
+    const { advertise } = this.#options.config
+    return url === undefined || (advertise !== undefined && new URL(url).host === new URL(advertise).host)
   }
 }

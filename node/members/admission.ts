@@ -47,7 +47,8 @@ export class Admission {
     const { leader: id, established } = replica.role
     const url = id === undefined ? undefined : addresses.toStore(id)
     const named = id === undefined || url === undefined ? {} : { leader: { id, url } }
-    if (!established || this.#busy.has(caller.node)) return named
+    // A leader that has moved first replaces the stored addresses, which may be those of another cluster.
+    if (!established || addresses.hasMoved || this.#busy.has(caller.node)) return named
     this.#busy.add(caller.node)
     try {
       // A leader that was deposed without knowing it would judge by an old membership.
@@ -95,30 +96,30 @@ export class Admission {
     if (listed === undefined && (caller.joined || isAmong(membership?.removed ?? [], member))) {
       throw new MeshError(
         'Forbidden',
-        `the data directory of '${id}' was removed from the cluster: empty it, or run ${add}`,
+        `the data directory of '${id}' was removed from the cluster: empty it and use the option join, or run ${add}`,
       )
     }
     if (!hasAddresses(replica.membership)) {
       throw new MeshError('Precondition', "finalize the upgrade of the cluster first, with 'meshmq cluster upgrade'")
     }
+    if (listed === undefined && namesakes.length > 0) throw this.#otherDirectory(caller)
     const isAtKnownAddress = namesakes.length > 0 && addresses.toDial(url) === addresses.urlOf(id)
-    if (listed === undefined && namesakes.length > 0) {
-      if (isAtKnownAddress) throw new MeshError('Timeout', `the leader has yet to replace the old directory of '${id}'`)
-      const advice = `give this node another id, or run ${add} if that member is lost`
-      throw new MeshError('Precondition', `'${id}' is a member with another data directory and address: ${advice}`)
-    }
     // A learner that an operator has added stays the operator's to promote and to remove.
-    const wish = joinsAs !== undefined && (listed === undefined || listed.joinsAs !== undefined) ? { joinsAs } : {}
-    if (listed?.url === url && (wish.joinsAs ?? listed.joinsAs) === listed.joinsAs) return undefined
+    const requested = joinsAs !== undefined && (listed === undefined || listed.joinsAs !== undefined) ? { joinsAs } : {}
+    if (listed?.url === url && (requested.joinsAs ?? listed.joinsAs) === listed.joinsAs) return undefined
     if (!isAtKnownAddress && !addresses.trusts(url)) {
-      throw new MeshError('Precondition', `a cluster without a secret accepts nodes only on loopback: run ${add}`)
+      throw new MeshError(
+        'Precondition',
+        `a cluster without a secret accepts nodes only on loopback, and only without logins: run ${add}`,
+      )
     }
     if (listed !== undefined) {
       if (mesh.identities(id).every((running) => isSameProcess(running, caller)))
-        return { type: 'update', members: [{ ...member, ...wish }] }
+        return { type: 'update', members: [{ ...member, ...requested }] }
       throw new MeshError('Precondition', `another process runs as '${id}'`)
     }
-    if (joinsAs === undefined) throw new MeshError('NotFound', `'${id}' is not a member: run ${add}`)
+    if (joinsAs === undefined)
+      throw new MeshError('NotFound', `'${id}' is not a member: start it with the option join, or run ${add}`)
     if (addresses.toStore(own) === undefined) {
       throw new MeshError(
         'Precondition',
@@ -126,6 +127,16 @@ export class Admission {
       )
     }
     return { type: 'addLearner', member: { ...member, joinsAs } }
+  }
+
+  /** The refusal of a caller whose id is a member with another directory. */
+  #otherDirectory({ node: id, url }: PeerIdentity): MeshError {
+    const { addresses } = this.#options
+    if (addresses.toDial(url!) === addresses.urlOf(id)) {
+      return new MeshError('Timeout', `the leader has yet to replace the old directory of '${id}'`)
+    }
+    const advice = `give this node another id, or run 'meshmq cluster add ${id} ${url}' if that member is lost`
+    return new MeshError('Precondition', `'${id}' is a member with another data directory and address: ${advice}`)
   }
 
   async #reach(caller: PeerIdentity): Promise<void> {
@@ -137,28 +148,49 @@ export class Admission {
     throw new MeshError('Connection', `${what}: ${why}`)
   }
 
-  async #leave({ node: id, incarnation, url }: PeerIdentity): Promise<void> {
+  async #leave(caller: PeerIdentity): Promise<void> {
+    const { node: id, incarnation, url } = caller
     const { addresses, logger, operations, replica, timeoutMs } = this.#options
     const member = { id, incarnation }
-    if (!isAmong(allMembers(replica.membership), member)) return
+    const members = allMembers(replica.membership)
+    if (!isAmong(members, member)) {
+      const isFormer = caller.joined || isAmong(replica.membership?.removed ?? [], member)
+      if (isFormer || !members.some((each) => each.id === id)) return
+      throw this.#otherDirectory(caller)
+    }
     if (!addresses.trusts(url!) && addresses.toDial(url!) !== addresses.urlOf(id)) {
       throw new MeshError('Precondition', `'${id}' does not call from its address: run 'meshmq cluster remove ${id}'`)
     }
-    await operations.remove(id, timeoutMs, () => this.#requireQuorumWithout(member))
+    const answered = await this.#answeringVoters(member)
+    await operations.remove(id, timeoutMs, () => this.#requireQuorumWithout(member, answered))
     logger.info('a member has left', { peer: id })
+  }
+
+  /** Calls the voters that would remain, since Raft counts a silent one as replicating for an election timeout. */
+  async #answeringVoters(leaving: Member): Promise<Member[]> {
+    const { addresses, mesh, replica } = this.#options
+    const { membership, peers } = replica.driver.status()
+    if (!membership?.voters.some(({ id }) => id === leaving.id)) return []
+    const voters = peers.filter(({ id, isReplicating, role }) => role === 'voter' && isReplicating && id !== leaving.id)
+    const urls = voters.flatMap(({ id }) => addresses.urlOf(id) ?? [])
+    const results = await Promise.all(urls.map((url) => mesh.call(url, 'identify')))
+    return results.flatMap((result) =>
+      typeof result === 'string' ? [] : { id: result.peer.node, incarnation: result.peer.incarnation },
+    )
   }
 
   /**
    * A cluster whose voters all run may shrink. While one of them is missing, a voter may leave only if yet another one
    * could fail afterwards. Raft itself demands no more than a majority.
    */
-  #requireQuorumWithout(member: Member): void {
+  #requireQuorumWithout(member: Member, answered: readonly Member[]): void {
     const { own, replica } = this.#options
     const { membership, peers } = replica.driver.status()
     const voters = membership?.voters ?? []
     const remaining = voters.filter(({ id }) => id !== member.id)
     const isUp = (voter: Member) =>
-      voter.id === own || peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating)
+      voter.id === own ||
+      (isAmong(answered, voter) && peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating))
     const missing = remaining.filter((voter) => !isUp(voter)).map(({ id }) => id)
     if (remaining.length === voters.length || missing.length === 0 || spareVoters(remaining, isUp) > 0) return
     const advice = `start or remove ${missing.join(', ')} first`

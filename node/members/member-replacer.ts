@@ -75,7 +75,7 @@ export function successorOf({ node, incarnation, joined }: PeerIdentity, members
 
 /** Members for which this node has no address. The other nodes know them, but this one cannot dial them. */
 export function unaddressed(membership: Membership | undefined, urlOf: (id: string) => string | undefined): string[] {
-  const ids = new Set(allMembers(membership).map(({ id }) => id))
+  const ids = new Set(allMembers(membership).flatMap(({ id, url }) => (url === undefined ? id : [])))
   return [...ids].filter((id) => urlOf(id) === undefined)
 }
 
@@ -218,6 +218,6 @@ export class MemberReplacer implements MemberRegister {
     const ids = unaddressed(membership, urlOf)
     const news = ids.filter((id) => !this.#unaddressed.includes(id))
     this.#unaddressed = ids
-    if (news.length > 0) logger.warn('members have no address in the --cluster of this node', { members: news })
+    if (news.length > 0) logger.warn('this node knows no address of some members', { members: news })
   }
 }

@@ -59,6 +59,14 @@ type Addition = Extract<MembershipOperation, { what: 'add' }>
 
 const FINALIZE = "finalize the upgrade with 'meshmq cluster upgrade', or add it to the --cluster of every node"
 
+/** Nothing on an emptied disk shows that the cluster has grown, and a sole founder asks nobody before it bootstraps. */
+export function soleFounderProblem(id: string): string {
+  return (
+    `the option cluster of '${id}' names no other node, so it would bootstrap a second cluster if it lost its ` +
+    `directory: restart '${id}' with the option join, set to the URL of another node`
+  )
+}
+
 export type OperationAnswer =
   /** The operation has succeeded. The ids are those of the members and the leader after it. */
   | {
@@ -73,6 +81,8 @@ export type OperationAnswer =
 export interface MembershipOperationsOptions {
   readonly clock: Clock
   readonly own: string
+  /** Whether this node would bootstrap a cluster alone if its directory were empty. */
+  readonly isSoleFounder: boolean
   readonly addresses: Pick<AddressBook, 'toStore' | 'toDial'>
   /** Finds out which node answers at an address. Resolves with the reason if none does. */
   readonly identify: (url: string) => Promise<CallResult | string>
@@ -137,11 +147,12 @@ export class MembershipOperations {
     await this.commit({ type: 'remove', id }, timeoutMs, check)
   }
 
-  /** Throws unless a member has this id, or the cluster has room for one more. */
+  /** Throws unless a member has this id, or the cluster may take one more. */
   requireRoom(id: string): void {
-    const { driver, hasRoomForId } = this.#options
+    const { driver, hasRoomForId, isSoleFounder, own } = this.#options
     const ids = new Set(allMembers(driver.status().membership).map((member) => member.id))
     if (ids.has(id)) return
+    if (isSoleFounder) throw new MeshError('Precondition', soleFounderProblem(own))
     if (ids.size >= MEMBERS_MAX) {
       const advice = 'remove one, or connect as a client'
       throw new MeshError('Precondition', `the cluster has ${MEMBERS_MAX} members, which is the limit: ${advice}`)

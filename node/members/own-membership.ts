@@ -25,6 +25,10 @@ const LEAVE_RETRY_MS = 250
 /** How long `leave` repeats a call that the leader refuses, since a voter may be reconnecting. Milliseconds. */
 const LEAVE_REFUSED_MS = 2_000
 
+const MOVED =
+  'this node has moved and dials no stored address: name a running member in its option join, or, if all have moved, ' +
+  'list them in the option cluster'
+
 export interface OwnMembershipOptions {
   readonly clock: Clock
   readonly config: NodeConfig
@@ -117,12 +121,12 @@ export class OwnMembership {
     const isLeaderless = clock.now() - this.#ledAtMs >= LEADERLESS_MS
     const listed = allMembers(membership).find((each) => isSameMember(each, member))
     if (listed === undefined && call !== 'address') return true
-    // Where guests are trusted, a leader that this node does not know reaches it anyway.
-    if (membership === undefined) return isLeaderless && !addresses.trusts(config.advertise)
+    if (addresses.hasMoved) return true
+    if (membership === undefined) return isLeaderless
     if (!hasAddresses(membership)) return false
     if (listed === undefined || isLeaderless) return isLeaderless
-    const hasOtherWish = call !== 'address' && (listed.joinsAs ?? call) !== call
-    return replica.role.leader !== undefined && (listed.url !== config.advertise || hasOtherWish)
+    const asksForOtherRole = call !== 'address' && (listed.joinsAs ?? call) !== call
+    return replica.role.leader !== undefined && (listed.url !== config.advertise || asksForOtherRole)
   }
 
   #reset(): void {
@@ -138,7 +142,7 @@ export class OwnMembership {
     if (refusal?.code === 'Forbidden' && this.#leaving === undefined && !this.#isStopped) onRemoved()
     if (isDone) return this.#reset()
     this.#nextMs = clock.now() + Math.min(BACKOFF_MS * this.#failures++, BACKOFF_MS_MAX)
-    // A node without a leader logs that by itself, unless it has only `join` to go by.
+    // A node without a leader logs that by itself, unless it has only its options to go by.
     if (refusal === undefined || (refusal.code === 'NoQuorum' && !this.#isOutside)) return
     this.#refusal = refusal.message
     const mayPass = refusal.code === 'NoQuorum' || refusal.code === 'Timeout'
@@ -148,7 +152,8 @@ export class OwnMembership {
   }
 
   get #isOutside(): boolean {
-    return this.#options.config.join.length > 0 && this.#options.replica.driver.status().membership === undefined
+    const { addresses, config, replica } = this.#options
+    return addresses.hasMoved || (config.join.length > 0 && replica.driver.status().membership === undefined)
   }
 
   /** Asks the known nodes one by one, and the leader that one of them names, until the leader has answered. */
@@ -174,6 +179,7 @@ export class OwnMembership {
       problems.push(`${url}: ${named === undefined ? 'it knows no leader' : `its leader is ${named.id}`}`)
       if (named !== undefined) urls.unshift(...urlsOf([named.id]), addresses.toDial(named.url))
     }
+    if (addresses.hasMoved) problems.push(MOVED)
     return { refusal: { code: 'NoQuorum', message: ['no leader has answered', ...problems].join('; ') } }
   }
 

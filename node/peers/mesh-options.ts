@@ -42,8 +42,6 @@ export interface MeshOptions extends HandshakeOptions {
    * never from within the call.
    */
   readonly dial: (url: string, timeoutMs: number, handlers: DialHandlers) => void
-  /** The WebSocket URL of each node that is dialed, by node id, until `Mesh.follow` names others. */
-  readonly peers: ReadonlyMap<string, string>
   readonly logger: Logger
   /** Bulk messages are dropped while more than this many unsent bytes are buffered for a peer. */
   readonly bufferBytesMax: number

@@ -8,9 +8,9 @@
  * need not wait for a lease to expire. Of two processes with the same node id, the mesh keeps one and sends the other
  * the reason for its rejection (duplicate-id.ts).
  *
- * The peers are the nodes that `follow` has named last, and guests. A guest has dialed in, or was a member, and stays
- * while it is connected. It may be a member that this node's log does not list yet, or a node that has yet to learn of
- * its removal.
+ * The peers are the nodes that `follow` has named last, and unlisted ones, which stay while they are connected. An
+ * unlisted peer has dialed in, or was a member. It may be a member that this node's log does not list yet, or a node
+ * that has yet to learn of its removal.
  *
  * The mesh does not retransmit. Raft and the router do.
  */
@@ -105,7 +105,7 @@ const DIAL_INS_MAX = 6
 /** A refused peer dials again within a second. So one that has not been refused for this long has stopped. */
 const OUTDATED_MS = 5_000
 
-/** With this many peers, no further guest is accepted. */
+/** With this many peers, no further unlisted one is accepted. */
 const PEERS_MAX = 64
 
 export class Mesh implements Transport {
@@ -130,11 +130,10 @@ export class Mesh implements Transport {
     this.#options = options
     this.#caller = new MemberCaller(options)
     this.#listener = new Listener(options, {
-      urlOf: (peer) => this.urlOf(peer.node) ?? this.#guestUrl(peer),
+      urlOf: (peer) => this.urlOf(peer.node) ?? this.#unlistedUrl(peer),
       onConnection: (connection) => this.#onConnection(connection, 'accepted'),
       onCall: (caller, call) => this.#node.admission.answer(caller, call),
     })
-    this.follow(options.peers)
   }
 
   start(node: MeshNode): void {
@@ -182,13 +181,13 @@ export class Mesh implements Transport {
     return peer
   }
 
-  #guestUrl(peer: PeerIdentity): string | undefined {
+  #unlistedUrl(peer: PeerIdentity): string | undefined {
     const hasRoom = this.#peers.size < PEERS_MAX && peer.node !== this.#options.self.node
-    return hasRoom ? this.#node.addresses.ofGuest(peer) : undefined
+    return hasRoom ? this.#node.addresses.ofUnlisted(peer) : undefined
   }
 
-  #addGuest(identity: PeerIdentity): Peer | undefined {
-    const url = this.#guestUrl(identity)
+  #addUnlisted(identity: PeerIdentity): Peer | undefined {
+    const url = this.#unlistedUrl(identity)
     return url === undefined ? undefined : this.#addPeer(identity.node, url)
   }
 
@@ -367,7 +366,7 @@ export class Mesh implements Transport {
    */
   #onConnection(connection: PeerConnection, direction: Direction): void {
     if (this.#isStopped) return connection.close()
-    const peer = this.#peers.get(connection.peer.node) ?? this.#addGuest(connection.peer)
+    const peer = this.#peers.get(connection.peer.node) ?? this.#addUnlisted(connection.peer)
     if (peer === undefined) {
       this.#options.logger.warn('refused a peer that is not a member', { peer: connection.peer.node })
       connection.close()

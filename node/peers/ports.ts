@@ -25,7 +25,7 @@ export interface MeshNode {
   readonly replacer: MemberRegister
   readonly dataLossGuard: BootWitness
   /** Returns the address of a node that has dialed in and is no known member, or undefined if it must be refused. */
-  readonly addresses: { ofGuest(peer: PeerIdentity): string | undefined }
+  readonly addresses: { ofUnlisted(peer: PeerIdentity): string | undefined }
   readonly admission: { answer(caller: PeerIdentity, call: MemberCall): Promise<CallAnswer> }
 }
 

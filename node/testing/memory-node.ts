@@ -62,7 +62,7 @@ export class MemoryNode {
     await core.readiness.ready()
     // Stop the components that poll the other members and the disk each second. Without them `advance` takes half the
     // time.
-    for (const watch of [core.replacer, core.roster, core.machineUpgrade, core.space]) watch.stop()
+    for (const watch of [core.replacer, core.membershipService, core.machineUpgrade, core.space]) watch.stop()
     return new MemoryNode(core, clock)
   }
 
@@ -82,7 +82,6 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     clock,
     random: clock.random,
     dial: () => {},
-    peers: new Map(),
     logger: config.logger,
     bufferBytesMax: config.peerBufferBytesMax,
     handshakeTimeoutMs: config.handshakeTimeoutMs,

@@ -14,7 +14,7 @@ export interface Member {
   readonly id: NodeId
   readonly incarnation: Incarnation
   /** The address at which the other members reach this one. Raft only stores it. */
-  readonly url?: string
+  readonly url?: string | undefined
   /** On a learner that has joined by itself: the role that it has asked for. Raft only stores it. */
   readonly joinsAs?: 'learner' | 'voter'
 }

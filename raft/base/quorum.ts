@@ -16,6 +16,10 @@ export interface Electorate<M> {
   readonly votersOutgoing: readonly M[]
 }
 
+export function majorityOf(voters: number): number {
+  return Math.floor(voters / 2) + 1
+}
+
 export type VoteResult = 'won' | 'lost' | 'pending'
 
 /**
@@ -57,7 +61,7 @@ export function voteResult<M>(electorate: Electorate<M>, voteOf: (member: M) => 
 
 function majorityVote<M>(members: readonly M[], voteOf: (member: M) => boolean | undefined): VoteResult {
   if (members.length === 0) return 'won'
-  const majority = Math.floor(members.length / 2) + 1
+  const majority = majorityOf(members.length)
   let granted = 0
   let rejected = 0
   for (const member of members) {

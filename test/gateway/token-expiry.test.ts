@@ -43,7 +43,6 @@ async function start() {
     secret: 's',
     self: selfOf(storage.identity, undefined, () => core.machineUpgrade.versions),
     dial() {},
-    peers: new Map(),
   }
   const core = new NodeCore({
     ...shared,

@@ -12,10 +12,12 @@ import { LoopbackMesh, type MeshNodeOptions } from './mesh.ts'
 
 const authority = new TestAuthority()
 
-/** n1 bootstraps a cluster by itself. */
+/** n1 bootstraps a cluster by itself, and restarts with `join`, so that the cluster may grow. */
 async function startFounder(options: MeshNodeOptions = {}) {
   const mesh = closeAfterTest(await LoopbackMesh.prepare(options, 2))
-  const founder = await mesh.startNode('n1', { cluster: { n1: mesh.url('n1') } })
+  await (await mesh.startNode('n1', { cluster: { n1: mesh.url('n1') } })).ready()
+  await mesh.stopNode('n1')
+  const founder = await mesh.startNode('n1', { cluster: undefined, join: [mesh.url('n2')] })
   await founder.ready()
   const join = (more: Partial<NodeOptions> = {}) =>
     mesh.startNode('n2', { cluster: undefined, join: [mesh.url('n1')], ...more })
@@ -35,7 +37,7 @@ it('A node on its own thread joins, serves, and leaves; its directory then fails
   await expect(founder.leave()).rejects.toMatchObject({ code: 'Precondition' })
   await node.leave()
   expect(idsAt(founder)).toEqual(['n1'])
-  await expect((await join({ thread: true })).failed).rejects.toThrow("node 'n2' was removed from the cluster")
+  await expect((await join({ thread: true })).failed).rejects.toThrow(/'n2' was removed from the cluster.* option join/)
 })
 
 it('A node must prove the secret, and have a certificate for the address that it advertises', async () => {
@@ -52,7 +54,16 @@ it('A node must prove the secret, and have a certificate for the address that it
 it('Without a secret, a cluster behind a proxy takes a node only from an operator', async () => {
   const tls = await authority.sign('member')
   const { founder, join } = await startFounder({ tls, tokens: ['t'], proxyProtocol: ['127.0.0.9'] })
-  await refused(await join(), "a cluster without a secret accepts nodes only on loopback: run 'meshmq cluster add n2")
+  await refused(
+    await join(),
+    "a cluster without a secret accepts nodes only on loopback, and only without logins: run 'meshmq cluster add n2",
+  )
+  expect(idsAt(founder)).toEqual(['n1'])
+})
+
+it('Without a secret, a cluster with tokens takes no node that asks, even on loopback', async () => {
+  const { founder, join } = await startFounder({ tokens: ['t'] })
+  await refused(await join({ tokens: [] }), 'only without logins')
   expect(idsAt(founder)).toEqual(['n1'])
 })
 

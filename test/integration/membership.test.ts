@@ -151,7 +151,7 @@ describe('a node that does not know the address of a member', () => {
     const answer = await get(mesh.url('n1'), '/readyz')
     const warning = expect.stringContaining('no address of n4')
     expect([answer.status, await answer.json()]).toEqual([200, { status: 'ok', warnings: [warning] }])
-    const expected = ['members have no address in the --cluster of this node', { members: ['n4'] }]
+    const expected = ['this node knows no address of some members', { members: ['n4'] }]
     await eventually(() => warnings.some((logged) => JSON.stringify(logged) === JSON.stringify(expected)))
   })
 })

@@ -49,7 +49,7 @@ class Scene {
   }
 
   leave(node: SimulatedNode): Promise<void> {
-    return this.cluster.run(node.core!.roster.own.leave())
+    return this.cluster.run(node.core!.membershipService.own.leave())
   }
 
   /** Restarts the founders without their option `cluster`, so that only the log has the addresses. */
@@ -122,6 +122,7 @@ describe('a node with join', () => {
 
   it('takes the place of a vanished learner in a full cluster, and of no other member', async () => {
     const scene = await Scene.start({ nodes: 1 })
+    await scene.cluster.allowGrowth()
     const learners = Array.from({ length: 8 }, () => scene.startJoiner(false, scene.cluster.leader))
     await scene.cluster.until(() => learners.every(({ core }) => core?.replica.ready))
     const tenth = scene.startJoiner()
@@ -149,8 +150,30 @@ describe('a node with join', () => {
   })
 })
 
+describe('a node whose options would bootstrap a cluster alone', () => {
+  it('takes no other member until it has join', async () => {
+    const scene = await Scene.start({ nodes: 1 })
+    const node = scene.startJoiner()
+    await scene.refused(node, /restart 'n1' with the option join/)
+    const add = { what: 'add', id: node.id, url: node.url, promote: false, timeoutMs: 5_000 } as const
+    await expect(scene.cluster.operate(add)).rejects.toThrow("restart 'n1' with the option join")
+    await scene.cluster.allowGrowth()
+    await scene.cluster.until(() => scene.roles.n2 === 'learner')
+  })
+
+  it('fails if its cluster has other members', async () => {
+    const scene = await Scene.start()
+    const node = scene.cluster.followers[0]!
+    await scene.stop(node)
+    node.membership = { cluster: { [node.id]: node.url } }
+    node.start()
+    await expect(scene.cluster.pass(3_000)).rejects.toThrow('with the option join')
+  })
+})
+
 it('A node with voter joins through its option cluster, which lists more nodes than the others know', async () => {
   const scene = await Scene.start({ nodes: 1 })
+  await scene.cluster.allowGrowth()
   const added = [scene.cluster.addNode(), scene.cluster.addNode()]
   const cluster = Object.fromEntries(scene.cluster.nodes.map(({ id, url }) => [id, url]))
   for (const node of added) node.membership = { cluster, voter: true }
@@ -180,6 +203,7 @@ describe('an address', () => {
     for (const node of cluster.nodes) {
       await scene.stop(node)
       node.address = '127.0.0.2'
+      node.membership = { join: cluster.nodes.map(({ url }) => url) }
       node.start()
       await cluster.until(() => scene.urlOf(node) === node.url && cluster.areCaughtUp())
     }
@@ -196,6 +220,42 @@ describe('an address', () => {
     for (const node of cluster.nodes) node.membership = { cluster: urls }
     await cluster.restart()
     await cluster.until(() => cluster.nodes.every((node) => scene.urlOf(node) === node.url))
+  })
+
+  it('that is stored is not dialed by a directory that runs elsewhere, since that may be a copy', async () => {
+    const scene = await Scene.start()
+    const node = scene.cluster.followers[0]!
+    const stored = node.url
+    await scene.stop(node)
+    node.address = '127.0.0.2'
+    node.membership = { join: [node.url] }
+    node.start()
+    await scene.cluster.pass(15_000)
+    expect(scene.urlOf(node)).toBe(stored)
+    expect(node.core!.mesh.peerIds).toEqual([])
+    await scene.refused(node, /has moved .* in its option join/)
+  })
+
+  it('is forgotten by members that have all moved, unless their option cluster has it', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    const moved = [...cluster.nodes]
+    const stayed = await scene.join('learner')
+    await cluster.checkpoint()
+    for (const node of moved) await scene.stop(node)
+    for (const node of moved) node.address = '127.0.0.2'
+    for (const node of moved) node.membership = { cluster: Object.fromEntries(moved.map(({ id, url }) => [id, url])) }
+    for (let starts = 0; starts < 2; starts++) {
+      for (const node of moved) await scene.stop(node)
+      for (const node of moved) node.start()
+      await cluster.pass(10_000, () => moved.some(({ core }) => core?.mesh.peerIds.includes(stayed.id)))
+      expect(moved.flatMap(({ core }) => core!.mesh.peerIds)).not.toContain(stayed.id)
+      expect(cluster.nodes.map((node) => scene.urlOf(node))).toEqual([...moved.map(({ url }) => url), undefined])
+    }
+    await scene.stop(stayed)
+    stayed.membership = { join: [moved[0]!.url] }
+    stayed.start()
+    await cluster.until(() => scene.urlOf(stayed) === stayed.url && stayed.core!.replica.ready)
   })
 
   it('is stored when the upgrade is finalized, and until then no node joins or leaves by itself', async () => {
@@ -236,6 +296,35 @@ describe('leave', () => {
     await scene.refused(node, /was removed from the cluster/)
     await cluster.operate({ what: 'add', id: node.id, url: node.url, promote: true, timeoutMs: 10_000 })
     await cluster.restart()
+  })
+
+  it('is refused if another voter has only just gone silent', async () => {
+    const scene = await Scene.start()
+    const [silent, node] = scene.cluster.followers as [SimulatedNode, SimulatedNode]
+    silent.crash(true)
+    await expect(scene.leave(node)).rejects.toThrow(`start or remove ${silent.id} first`)
+    await scene.cluster.append(1)
+    expect(scene.roles).toEqual(founders)
+  })
+
+  it('removes the id of a node whose directory was emptied, which then returns only with join', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    const node = cluster.followers[0]!
+    const startEmpty = async () => {
+      await scene.stop(node)
+      node.wipe()
+      node.start()
+      await cluster.until(() => node.core !== undefined)
+    }
+    await startEmpty()
+    await scene.leave(node)
+    expect(scene.roles).not.toHaveProperty(node.id)
+    await startEmpty()
+    await scene.refused(node, /is not a member: start it with the option join/)
+    node.membership = { join: [cluster.leader.url], voter: true }
+    await startEmpty()
+    await cluster.until(() => scene.roles[node.id] === 'voter')
   })
 
   it('is refused while the quorum would be at risk, and for the last voter', async () => {

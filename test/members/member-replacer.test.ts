@@ -229,7 +229,7 @@ describe('the member replacer', () => {
     role = 'follower'
     membership = { ...membership, learners: [member('n8')] }
     await polls(3)
-    expect(logged).toEqual(['members have no address in the --cluster of this node'])
+    expect(logged).toEqual(['this node knows no address of some members'])
     membership = { ...membership, learners: [member('n8'), member('n9')] }
     await polls(3)
     expect(logged).toHaveLength(2)

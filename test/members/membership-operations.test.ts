@@ -28,6 +28,7 @@ class Leader {
   readonly operations = new MembershipOperations({
     clock: this.clock,
     own: 'n1',
+    isSoleFounder: false,
     addresses: { toStore: (id) => (id <= 'n5' ? `ws://${id}:1` : undefined), toDial: (url) => url },
     identify: async () => 'it does not answer',
     hasRoomForId: () => true,

@@ -80,13 +80,14 @@ it('The alarm of a node ends when it starts with a larger heap, and when it is r
 
 it("A learner's heap limits long scripts too, until it is removed", async () => {
   const { cluster } = await start({ nodes: 1 })
+  await cluster.allowGrowth()
   const [voter, learner] = [cluster.leader, cluster.addNode()]
   learner.heap = new TestHeap(80 * MIB)
   voter.crash()
   await cluster.restart([voter])
   learner.start()
   await cluster.pass(1_000)
-  await cluster.operate({ what: 'add', id: learner.id, promote: false, timeoutMs: 30_000 })
+  await cluster.operate({ what: 'add', id: learner.id, url: learner.url, promote: false, timeoutMs: 30_000 })
   const reported = async () => {
     await cluster.pass(5_000)
     return voter.core!.replica.machine.memory.heapBytesOf(learner.id)

@@ -18,7 +18,6 @@ function optionsOf(node: string): MeshOptions {
     clock: systemClock,
     random: Math.random,
     dial: dialPeer,
-    peers: new Map(),
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     bufferBytesMax: 1024,
     handshakeTimeoutMs: 5_000,

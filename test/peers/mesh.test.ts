@@ -62,7 +62,7 @@ class Station {
         replacementNotice: () => undefined,
         onReplaced: quiet,
       },
-      addresses: { ofGuest: () => undefined },
+      addresses: { ofUnlisted: () => undefined },
       admission: { answer: async () => ({}) },
       dataLossGuard: {
         knownBootOf: () => 7,
@@ -85,7 +85,6 @@ class Station {
       clock: systemClock,
       random: Math.random,
       dial: (url, timeoutMs, handlers) => dialPeer(url, timeoutMs, handlers, { clocks }),
-      peers: new Map(Object.entries(peers).map(([id, at]) => [id, `ws://127.0.0.1:${at}`])),
       logger: {
         debug: quiet,
         info: quiet,
@@ -96,6 +95,7 @@ class Station {
       handshakeTimeoutMs: 5_000,
       pingIntervalMs,
     })
+    this.mesh.follow(new Map(Object.entries(peers).map(([id, at]) => [id, `ws://127.0.0.1:${at}`])))
     this.mesh.start(node)
     this.#listeners = openListeners(port, new PeerListener(this.mesh, { clocks }))
     closers.push(() => this.stop())

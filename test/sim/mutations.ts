@@ -49,7 +49,7 @@ const elections: readonly Mutation[] = [
   ]),
   mutate('elect with less than a majority', '§5.2: votes from a majority', [
     'raft/base/quorum.ts',
-    'const majority = Math.floor(members.length / 2) + 1',
+    'const majority = majorityOf(members.length)',
     'const majority = Math.floor(members.length / 2)',
   ]),
   mutate('campaign without a pre-vote', 'dissertation §9.6, trap 7', [

@@ -24,7 +24,8 @@ export interface ProgramParts {
 
 /** The dependencies that the simulator passes to a node. */
 export interface Surroundings extends Omit<NodeCoreOptions, 'mesh'> {
-  readonly links: Omit<MeshOptions, 'self'>
+  /** Only the previous release reads `peers`. */
+  readonly links: Omit<MeshOptions, 'self'> & { readonly peers: ReadonlyMap<string, string> }
   /** Gets each message between Raft members, with the function that sends it. */
   readonly onSend: (message: Message, send: () => void) => void
 }

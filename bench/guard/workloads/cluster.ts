@@ -105,7 +105,6 @@ class Cluster {
       clock,
       random: () => random.fraction(),
       dial: (url, _, handlers) => clock.defer(() => this.#connect(url, handlers)),
-      peers: new Map(this.#ids.filter((each) => each !== id).map((each) => [each, urlOf(each)])),
       logger: config.logger,
       bufferBytesMax: config.peerBufferBytesMax,
       handshakeTimeoutMs: config.handshakeTimeoutMs,

@@ -100,6 +100,14 @@ export class Cluster extends NodeGroup {
     await this.until(() => this.areCaughtUp(nodes))
   }
 
+  /** Restarts the node of a cluster of one with `join`, without which it takes no other member. */
+  async allowGrowth(): Promise<void> {
+    const node = this.nodes[0]!
+    await this.run(node.stop())
+    node.membership = { join: [node.url] }
+    await this.restart([node])
+  }
+
   operate(operation: MembershipOperation): Promise<unknown> {
     return this.run(this.leader.core!.operations.run(operation))
   }

@@ -122,7 +122,7 @@ export class Members {
     const { core } = node
     let isOver = false
     node.run(() => {
-      core!.roster.own
+      core!.membershipService.own
         .leave()
         .catch((error: unknown) => isMeshError(error) || this.#target.onFailure(error))
         .then(() => (isOver = true))

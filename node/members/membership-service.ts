@@ -3,20 +3,21 @@
  * also stores the addresses that a cluster lacks after its upgrade, or after a restore of an older backup.
  */
 import { allMembers, type Clock } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
-import type { NodeConfig } from '../config/config.ts'
+import { foundersOf, type NodeConfig } from '../config/config.ts'
 import { connectionTimersOf } from '../config/peer-timeout.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Replica } from '../replica/replica.ts'
 import { type AddressBook, hasAddresses } from './address-book.ts'
 import { Admission } from './admission.ts'
 import { JoinedLearners } from './joined-learners.ts'
-import type { MembershipOperations } from './membership-operations.ts'
+import { type MembershipOperations, soleFounderProblem } from './membership-operations.ts'
 import { OwnMembership } from './own-membership.ts'
 
 const POLL_MS = 1_000
 
-export interface RosterOptions {
+export interface MembershipServiceOptions {
   readonly clock: Clock
   readonly config: NodeConfig
   readonly vanishedAfterMs?: number | undefined
@@ -28,15 +29,14 @@ export interface RosterOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-export class Roster {
+export class MembershipService {
   readonly admission: Admission
   readonly own: OwnMembership
   readonly #learners: JoinedLearners
-  readonly #options: RosterOptions
+  readonly #options: MembershipServiceOptions
   #end: (() => void) | undefined
-  #isSoleFounderLogged = false
 
-  constructor(options: RosterOptions) {
+  constructor(options: MembershipServiceOptions) {
     const { config, mesh, replica } = options
     const shared = { ...options, logger: config.logger, timeoutMs: connectionTimersOf(config).handshakeTimeoutMs }
     this.#options = options
@@ -56,7 +56,7 @@ export class Roster {
       this.#storeAddresses()
       this.#learners.check()
       this.own.check()
-      this.#logSoleFounder()
+      this.#checkSoleFounder()
     })
   }
 
@@ -65,30 +65,27 @@ export class Roster {
     this.own.stop()
   }
 
+  /**
+   * A leader that has moved may lead a copy of the cluster. So it replaces all addresses in one change, and drops those
+   * that only the log has. Their members tell it again, if their options name this cluster.
+   */
   #storeAddresses(): void {
     const { addresses, replica } = this.#options
     if (!replica.role.established || !hasAddresses(replica.membership)) return
+    const { hasMoved } = addresses
     const members = allMembers(replica.driver.status().membership).flatMap((member) => {
-      const url = member.url === undefined ? addresses.toStore(member.id) : undefined
-      return url === undefined ? [] : [{ ...member, url }]
+      const url = hasMoved || member.url === undefined ? addresses.toStore(member.id) : member.url
+      return url === member.url ? [] : [{ ...member, url }]
     })
     if (members.length > 0) replica.driver.changeMembership({ type: 'update', members })
   }
 
-  /** Nothing on an emptied disk shows that the cluster has grown, and a sole founder asks nobody before it bootstraps. */
-  #logSoleFounder(): void {
-    const { config, replica } = this.#options
-    if (
-      this.#isSoleFounderLogged ||
-      replica.isAlone ||
-      config.join.length > 0 ||
-      Object.keys(config.cluster).length > 1
-    )
-      return
-    this.#isSoleFounderLogged = true
-    config.logger.warn(
-      'the cluster has grown, but the option cluster names only this node, which would bootstrap a second cluster if it ' +
-        'lost its directory: give it the option join for its next start',
-    )
+  /** Such a node adds no member, so its options were changed after the cluster had grown. */
+  #checkSoleFounder(): void {
+    const { config, onFatal, replica } = this.#options
+    if (foundersOf(config).length !== 1) return
+    const { membership } = replica.driver.status()
+    if (!hasAddresses(membership) || allMembers(membership).every(({ id }) => id === config.id)) return
+    onFatal(new MeshError('Precondition', `the cluster has other members, but ${soleFounderProblem(config.id)}`))
   }
 }
