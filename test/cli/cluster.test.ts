@@ -79,17 +79,18 @@ async function hungServer(): Promise<string> {
 
 describe('a change of the members', () => {
   it('adds a node at an address that no member knows, and names a wrong address', async () => {
-    const { urls } = await startAll(['n1'])
-    const added = await prepare(['n2'])
-    await start(added, 'n2', { cluster: { ...urls, ...added.urls } })
-    const add = (...args: string[]) => cluster([urls.n1!], 'add', ...args)
-    expect((await add('n2', 'http://127.0.0.1:1')).stderr).toContain('url: must be ws://host:port')
-    expect((await add('n3', added.urls.n2!)).stderr).toContain("is 'n2', and not 'n3'")
-    expect(await add('n2', added.urls.n2!, '--promote')).toMatchObject({
+    const { urls } = await startAll(['n1', 'n2'])
+    await agreedLeader(Object.values(urls))
+    const added = await prepare(['n3'])
+    await start(added, 'n3', { cluster: { ...urls, ...added.urls } })
+    const add = (...args: string[]) => cluster(Object.values(urls), 'add', ...args)
+    expect((await add('n3', 'http://127.0.0.1:1')).stderr).toContain('url: must be ws://host:port')
+    expect((await add('n4', added.urls.n3!)).stderr).toContain("is 'n3', and not 'n4'")
+    expect(await add('n3', added.urls.n3!, '--promote')).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('voters    n1 n2\n'),
+      stdout: expect.stringContaining('voters    n1 n2 n3\n'),
     })
-    expect((await cluster([urls.n1!], 'status')).stdout).toContain(added.urls.n2)
+    expect((await cluster([urls.n1!], 'status')).stdout).toContain(added.urls.n3)
   })
 
   it('skips a removed node and one that hangs, and uses a node that knows the leader', async () => {
