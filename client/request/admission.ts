@@ -44,7 +44,8 @@ export class Admission<T extends Queued> {
   /** The time from a handler's start to its end, and the part of it that blocks the event loop. */
   readonly #service = new Average()
   readonly #blocking = new Average()
-  #startedMs = 0
+  /** When a handler last began, or a stream was about to free its slot. */
+  #progressMs = 0
   #sampledMs = Number.NEGATIVE_INFINITY
   #overloadedUntilMs = 0
   /** The longest time that a request had which was declined in this overload. */
@@ -71,7 +72,7 @@ export class Admission<T extends Queued> {
   offer(request: T, leftMs: number, nowMs: number): boolean {
     // An empty queue always admits, or else the averages of a slow period would never be corrected.
     if (this.#queued > 0) {
-      const stalledMs = this.isFull ? nowMs - this.#startedMs : 0
+      const stalledMs = this.isFull ? nowMs - this.#progressMs : 0
       const waitMs = stalledMs + this.#queued * Math.max(this.#blocking.ms, this.#service.ms / this.#concurrency)
       const isOverloaded = nowMs < this.#overloadedUntilMs && leftMs < PATIENT_FACTOR * this.#declinedTimeMs
       if (waitMs >= (isOverloaded ? OVERLOADED_WAIT_SHARE : WAIT_SHARE) * leftMs) return this.#overloaded(leftMs, nowMs)
@@ -103,18 +104,22 @@ export class Admission<T extends Queued> {
   }
 
   started(nowMs: number): void {
-    this.#startedMs = nowMs
+    this.#progressMs = nowMs
     this.#running++
+  }
+
+  progressed(nowMs: number): void {
+    this.#progressMs = nowMs
   }
 
   blocked(ms: number): void {
     this.#blocking.add(ms)
   }
 
-  ended(startMs: number, nowMs: number): void {
+  ended(startMs: number | undefined, nowMs: number): void {
     this.#running--
     // Of handlers that overlap only one counts, since a single pause delays them all.
-    if (startMs < this.#sampledMs) return
+    if (startMs === undefined || startMs < this.#sampledMs) return
     this.#sampledMs = nowMs
     this.#service.add(nowMs - startMs)
   }

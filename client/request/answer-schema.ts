@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts'
 import type { Message } from '../message/message.ts'
 import type { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { awaitValidation, type StandardSchema, validateOutgoing } from '../message/schema.ts'
-import { isStreamed, iteratorOf, Reply, type RequestHandler } from './reply.ts'
+import { chunkOf, isStreamed, iteratorOf, Reply, type RequestHandler } from './reply.ts'
 
 /** Wraps a responder's handler, so that an invalid reply or chunk fails the request and is not sent. */
 export function withValidAnswer(handler: RequestHandler, schema: StandardSchema): RequestHandler {
@@ -16,7 +16,7 @@ export function withValidAnswer(handler: RequestHandler, schema: StandardSchema)
       return answer
     }
     const answer = await handler(request)
-    return isStreamed(answer) ? checkEach(answer, check) : await check(answer)
+    return isStreamed(answer) ? checkEach(answer, (chunk) => check(chunkOf(chunk))) : await check(answer)
   }
 }
 

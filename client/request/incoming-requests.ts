@@ -20,13 +20,13 @@ import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { runFor, Tasks } from '../base/handler-context.ts'
-import { readThrown } from '../base/serialize-error.ts'
+import { readThrown, type Thrown } from '../base/serialize-error.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { ReceivedRequest } from '../message/request-reply-message.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
-import { encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
+import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
 import { SLICE_MS, StreamSender } from './stream-sender.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
@@ -210,11 +210,12 @@ export class IncomingRequests {
     this.tasks.end(request.task!)
     if (stream !== undefined && request.cancelledBy === undefined) {
       stream.end(true)
+      request.responder.admission.progressed(this.#context.clock.now())
       return false
     }
     try {
       if (isStreamed(answer)) {
-        Promise.resolve(iteratorOf(answer).return?.()).catch(() => {})
+        discard(answer)
         throw new MeshError('Validation', 'it is a stream, which only requestStream can read')
       }
       if (request.cancelledBy === undefined) this.#reply([message.id, encodeAnswer(answer, message.correlationId)])
@@ -227,7 +228,7 @@ export class IncomingRequests {
   #threw(request: OpenRequest, error: unknown, prefix = ''): boolean {
     const { message, responder, stream, cancelledBy } = request
     this.tasks.end(request.task!)
-    const { text, info } = readThrown(error)
+    const { text, info } = readError(error)
     // A handler that stops because it was cancelled has not failed.
     const isAbort =
       info.name === 'AbortError' || info.code === 'ERR_STREAM_PREMATURE_CLOSE' || info.name === 'MeshError'
@@ -254,7 +255,8 @@ export class IncomingRequests {
     let { deadlineMs } = request
     if (cancelledBy !== undefined)
       deadlineMs = cancelledBy.code === 'Timeout' ? Math.min(deadlineMs, nowMs) : Number.POSITIVE_INFINITY
-    responder.admission.ended(startMs, nowMs)
+    // The duration of a stream depends on its reader, and says nothing about the next one.
+    responder.admission.ended(request.stream === undefined ? startMs : undefined, nowMs)
     if (running > 0) responder.admission.learned!.ended(startMs, running, deadlineMs, nowMs)
     this.open.remove(request)
   }
@@ -345,7 +347,15 @@ async function produce({ responder, message }: OpenRequest, stream: StreamSender
   const answer = await responder.handler(message)
   const iterator = isStreamed(answer) ? iteratorOf(answer) : [answer].values()
   const { correlationId } = message
-  await stream.produce(iterator, (chunk) => encodeAnswer(chunk, correlationId))
+  await stream.produce(iterator, (chunk) => encodeAnswer(chunkOf(chunk), correlationId))
+}
+
+/** If a handler lets the answer of a nested request through, such as "out of stock", that is its own answer too. */
+function readError(error: unknown): Thrown {
+  const thrown = readThrown(error)
+  const isNested = thrown.info.name === 'MeshError' && thrown.info.code === 'Remote'
+  const nested = isNested ? readThrown((error as MeshError).cause) : undefined
+  return nested !== undefined && isAnswer(nested.info) ? nested : thrown
 }
 
 function timedOut(): MeshError {

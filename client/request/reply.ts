@@ -1,9 +1,11 @@
 /** What a responder's handler may return, and the function `reply`, with which it adds headers or a content type. */
+import { MeshError } from '../../wire/errors.ts'
 import type { Headers } from '../../wire/message/message.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import type { RequestMessage } from '../message/message.ts'
+import { RequestReplyMessage } from '../message/request-reply-message.ts'
 
 /** Options of `reply`. */
 export interface ReplyOptions {
@@ -52,7 +54,27 @@ export type RequestHandler<Ask = unknown, Answer = unknown> = (
 export function encodeAnswer(answer: unknown, correlationId: string | undefined): Uint8Array {
   if (!(answer instanceof Reply))
     return encodeRequestOrReply(answer, correlationId === undefined ? undefined : { correlationId })
+  if (isStreamed(answer.body)) {
+    discard(answer.body)
+    throw new MeshError(
+      'Validation',
+      'reply takes no stream: return the stream itself, or yield a reply for each chunk',
+    )
+  }
   return encodeRequestOrReply(answer.body, { headers: answer.headers, contentType: answer.contentType, correlationId })
+}
+
+/** A chunk of another stream is passed on with its own body and headers. */
+export function chunkOf(yielded: unknown): unknown {
+  if (!(yielded instanceof RequestReplyMessage)) return yielded
+  const { contentType, headers } = yielded
+  const body = contentType === undefined ? yielded.body : yielded.raw
+  return new Reply(body, { contentType, headers: Object.keys(headers).length === 0 ? undefined : headers })
+}
+
+/** Ends a stream that nobody will read. */
+export function discard(source: AsyncIterable<unknown>): void {
+  Promise.resolve(iteratorOf(source).return?.()).catch(() => {})
 }
 
 export function isStreamed(answer: unknown): answer is AsyncIterable<unknown> {
@@ -64,7 +86,11 @@ export function isStreamed(answer: unknown): answer is AsyncIterable<unknown> {
  * would wait for a pending `next`, and Node's do nothing before their first one.
  */
 export function iteratorOf<T>(source: AsyncIterable<T>): AsyncIterator<T> {
-  const stream = source as { destroy?(): unknown; getReader?(): { read(): Promise<unknown>; cancel(): unknown } }
+  const stream = source as {
+    on?(event: 'error', listener: () => void): unknown
+    destroy?(): unknown
+    getReader?(): { read(): Promise<unknown>; cancel(): unknown }
+  }
   const ending = (next: () => Promise<unknown>, end: () => unknown): AsyncIterator<T> => ({
     next: next as AsyncIterator<T>['next'],
     async return() {
@@ -78,6 +104,8 @@ export function iteratorOf<T>(source: AsyncIterable<T>): AsyncIterator<T> {
       () => reader.read(),
       () => reader.cancel(),
     )
+  // The iterator listens for errors only while it is being read. Any other error would end the process.
+  if (stream.destroy !== undefined) stream.on?.('error', () => {})
   const iterator = source[Symbol.asyncIterator]()
   return stream.destroy === undefined
     ? iterator

@@ -121,6 +121,14 @@ describe("a thrown error's data", () => {
     expect(errors).toEqual(['a handler failed'])
   })
 
+  it('is passed on by a handler that lets the answer of a nested request through', async () => {
+    const { caller, service, errors } = await services()
+    await service.respond('stock', () => Promise.reject(Object.assign(new Error('sold out'), { code: 'OUT', data: 7 })))
+    await service.respond('checkout', () => service.request('stock', 0))
+    await expect(caller.request('checkout', 0)).rejects.toMatchObject({ cause: { code: 'OUT', data: 7 } })
+    expect(errors).toEqual([])
+  })
+
   it.each([[() => {}], [new Uint8Array(70_000)]])('that cannot be sent is named in the text', async (data) => {
     const { caller, service, errors } = await services()
     await service.respond('a', () => Promise.reject(Object.assign(new Error('no'), { code: 1, data })))

@@ -136,6 +136,45 @@ describe('a streamed reply', () => {
     expect(made[1]!.destroyed).toBe(true)
   })
 
+  it('survives the error of a stream of Node that it does not read', async () => {
+    const { caller, service } = await services()
+    const source = new PassThrough()
+    await service.respond('a', () => source)
+    await endOf(caller.request('a', 0))
+    expect(() => source.emit('error', new Error('no such file'))).not.toThrow()
+    await service.respond('b', () => reply(new PassThrough(), { headers: {} }))
+    await expect(caller.requestStream('b', 0).next()).rejects.toThrow('reply takes no stream')
+  })
+
+  it('passes the chunks of another stream on as they are', async () => {
+    const { caller, service } = await services()
+    await service.respond('inner', async function* () {
+      yield reply('a', { headers: { n: 1 } })
+    })
+    await service.respond('outer', () => service.requestStream('inner', 0))
+    const { value } = await caller.requestStream('outer', 0).next()
+    expect([value.body, value.headers]).toEqual(['a', { n: 1 }])
+  })
+
+  it('is not declined because earlier ones were long', async () => {
+    const { mesh, caller, service, take } = await services()
+    await service.respond<number>('a', ({ body }) => take(body), { concurrency: 1 })
+    for (const lengths of [[4_000], [4_000], [4_000], [5, 5, 5]]) {
+      const calls = lengths.map((ms) => read(caller.requestStream('a', ms, { timeoutMs: ms + 500 })))
+      await mesh.advance(5_000)
+      expect(await Promise.all(calls)).toEqual(lengths.map(() => [undefined]))
+    }
+  })
+
+  it('is not declined while the long one before it waits for its last acknowledgement', async () => {
+    const { mesh, caller, service, take } = await services()
+    await service.respond<number>('a', ({ body }) => take(body), { concurrency: 1 })
+    const short = () => read(caller.requestStream('a', 5, { timeoutMs: 500 }))
+    const calls = read(caller.requestStream('a', 4_000)).then(() => Promise.all([short(), short(), short()]))
+    await mesh.advance(5_000)
+    expect(await calls).toEqual([[undefined], [undefined], [undefined]])
+  })
+
   it('does not close an iterator that has ended', async () => {
     const { caller, service } = await services()
     const cursor = {
