@@ -269,8 +269,8 @@ describe('a gateway that drains', () => {
     scene.perform(moveAway(scene, clients[1]!.session))
     await turn()
     expect(drained.isOver).toBe(true)
-    // Heartbeats and the history continue.
-    expect(scene.clock.timers).toBe(2)
+    // Heartbeats, the history and the watch for stalls continue.
+    expect(scene.clock.timers).toBe(3)
   })
 
   it('has finished only when the log says that every session is detached, not when sockets are closed', async () => {

@@ -5,7 +5,8 @@
 
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, it } from 'vitest'
-import { type Client, connect, type RequestOptions } from '../../client/index.ts'
+import { Client } from '../../client/client.ts'
+import { connect } from '../../client/index.ts'
 import { PREVIOUS_RELEASE } from '../../wire/release.ts'
 import { importReleased, releasedBin } from '../releases/released.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
@@ -68,13 +69,13 @@ async function expectStreamsWork(running: ProcessCluster, client: Client): Promi
 }
 
 /** The calls that need this build's machine version. They go to responders of both builds. */
-function newCalls(client: Client, options?: RequestOptions): Promise<unknown>[] {
+function newCalls(client: Client): Promise<unknown>[] {
   const read = async (topic: string) => {
     const bodies: unknown[] = []
-    for await (const { body } of client.requestStream(topic, 7, options)) bodies.push(body)
+    for await (const { body } of client.requestStream(topic, 7)) bodies.push(body)
     return bodies
   }
-  const results = client.requestAll('who', 0, options)
+  const results = client.requestAll('who', 0)
   return [
     read('count'),
     read('echo.old'),
@@ -105,7 +106,11 @@ it.each(hasAllRuns ? [false, true] : [true])(
       yield* [1, 2, 3]
     })
     const expectUnsupported = async () => {
-      const ends = await Promise.allSettled(newCalls(present, { timeoutMs: 50 }))
+      // The calls wait for the upgrade until their timeout, unless they are told not to.
+      const { machineVersion } = Client.sessionOf(present)
+      machineVersion.failsFast = true
+      const ends = await Promise.allSettled(newCalls(present))
+      machineVersion.failsFast = false
       for (const end of ends) expect(end).toMatchObject({ reason: { code: 'Unsupported', outcome: 'not-applied' } })
     }
     let sent = 0

@@ -492,8 +492,14 @@ export function isSameRecord(a: DeadLetterRecord, b: DeadLetterRecord): boolean 
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
   if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
-  if (a.child?.session !== b.child?.session || a.child?.sequence !== b.child?.sequence) return false
-  return a.pushedAt === b.pushedAt && isSameError(a.error, b.error)
+  return a.pushedAt === b.pushedAt && isSameChild(a.child, b.child) && isSameError(a.error, b.error)
+}
+
+/** A child that was redriven can fail again in another way. */
+function isSameChild(a: DeadLetterRecord['child'], b: DeadLetterRecord['child']): boolean {
+  if (a === b) return true
+  if (a === undefined || b === undefined || a.session !== b.session || a.sequence !== b.sequence) return false
+  return a.queue === b.queue && a.outcome === b.outcome && isSameChild(a.cause, b.cause)
 }
 
 function isSameLocation(a: StreamLocation | undefined, b: StreamLocation | undefined): boolean {

@@ -56,7 +56,9 @@ describe('The last generated id', () => {
     producer.send(2)
     producer.end(true)
     const last = ids().at(-1)!
+    run({ type: 'createGroup', name, group: 'g', creates: false })
     run(type === 'trim' ? { type, name, length: 0 } : { type, name, ids: [idText(last)] })
+    expect(ids()).not.toContain(last)
     expect(info().lastId).toBe(last)
   })
 
@@ -69,6 +71,7 @@ describe('The last generated id', () => {
     const last = ids().at(-1)
     const producer = transactional()
     producer.send(2)
+    run({ type: 'createGroup', name, group: 'g', creates: false })
     expect(run({ type: 'trim', name, length: 0 })).toEqual({ count: 2 })
     if (commit !== undefined) producer.end(commit)
     expect(info().lastId).toBe(last)
