@@ -14,6 +14,7 @@ import { binaryTypes, Extension, MapForm } from './value-types.ts'
 export const DEPTH_MAX = 1000
 /** An error shows at most this many field names and indexes of the path to an invalid value. */
 const SHOWN_STEPS = 12
+const { hasOwnProperty: hasOwn } = Object.prototype
 
 /**
  * One step of the path to a value, for error messages: a field's name, an element's index or an entry of a Map.
@@ -96,7 +97,8 @@ export class ValueWriter {
     const depth = this.#descend()
     let size = 0
     for (const key in object) {
-      if (!Object.hasOwn(object, key)) continue
+      // V8 drops this check from a `for in` loop, but not `Object.hasOwn`.
+      if (!hasOwn.call(object, key)) continue
       this.#path[depth] = key
       if (key === '__proto__') throw new InvalidValue('has a name that a field cannot have')
       this.#tokens.string(key)
