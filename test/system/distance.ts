@@ -11,8 +11,11 @@ const DISTANT_SEEDS = { divisor: 17, remainders: [7, 8, 10, 11] }
 /** A round trip then takes half of the default election timeout. */
 const DELAY_MS_MAX = 150
 
-/** Distant nodes get this many times as long for each goal, since a consumer then settles about three messages a second. */
-export const DISTANT_TIME_FACTOR = 3
+/**
+ * Distant nodes get this many times as long for each goal. A consumer at a follower that takes one message at a time
+ * waits for two round trips, and so settles fewer than two messages a second.
+ */
+export const DISTANT_TIME_FACTOR = 5
 
 export const SERVES_AT_A_DISTANCE = 'every node reads and writes at a steady delay'
 

@@ -34,6 +34,8 @@ export interface World {
   readonly ids: readonly string[]
   readonly installations: Installations
   readonly swarm: Swarm
+  /** A cluster with logins needs a secret to accept a node that joins. */
+  readonly secret?: string | undefined
   readonly scheduler: Scheduler
   readonly network: Network
   readonly oracle: Oracle
@@ -344,6 +346,7 @@ export class SimulatedNode {
       dataDir: '/',
       ...(this.membership ?? { cluster }),
       logger,
+      secret: this.#world.secret,
       tickMs: swarm.tickMs,
       electionTimeoutMs: swarm.electionTimeoutMs,
       nodeGraceMs: swarm.nodeGraceMs,

@@ -40,6 +40,7 @@ replay('system', runSeed, [
   ['the check of a raise demanded a link that had ended between the decision and the write', 141],
   ['the run waited for scheduled messages while most clocks were an hour behind', 70_000_226],
   ['distant nodes had to bootstrap and to drain a backlog as fast as close ones', 163, 194],
+  ['a node had to join a cluster that has logins and no secret', 63, 81, 135],
 ])
 
 replay('system:protocols', runProtocolSeed, [

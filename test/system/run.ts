@@ -148,10 +148,12 @@ class Run {
       this.#nemesis.raised(this.#nodes.find(({ id }) => id === leader)!)
     })
     this.#pending = new Pending(scheduler)
+    this.#services = guest === undefined && extension === undefined ? servicesOf(seed, swarm) : undefined
     const world: World = {
       ids,
       installations,
       swarm,
+      secret: this.#services?.history.hasLogins ? 'the-secret-of-a-simulated-cluster' : undefined,
       scheduler,
       network,
       oracle: this.#oracle,
@@ -199,7 +201,6 @@ class Run {
         }
       },
     }
-    this.#services = guest === undefined && extension === undefined ? servicesOf(seed, swarm) : undefined
     this.#workload = new Workload({
       shared: this.#shared,
       network,
