@@ -4,6 +4,7 @@
  * each console.log call must appear in the output. Meanwhile, tutorial.js follows the tutorial with its own cluster.
  *
  * An example is a code block in the language `ts`. With `ts browser`, it runs with the package's browser build.
+ * A block in `js excerpt` is a part of a program, and does not run by itself.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -51,7 +52,7 @@ function referencePages() {
 function readExamples(page) {
   // A program of BullMQ itself does not use the SDK. test/frameworks runs such programs.
   const blocks = readBlocks(page).filter(
-    ({ language, text }) => /^(js|ts)\b/.test(language) && !text.includes("from 'bullmq'"),
+    ({ language, text }) => /^(js|ts)\b/.test(language) && language !== 'js excerpt' && !text.includes("from 'bullmq'"),
   )
   // The compiler's errors name the file, so its name tells the page.
   const name = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
