@@ -1,7 +1,8 @@
 /** The layout of all pages: the name of the node, the navigation, and the login. */
 
 import type { ComponentType } from 'preact'
-import { useLayoutEffect, useState } from 'preact/hooks'
+import { useLayoutEffect } from 'preact/hooks'
+import type { ClusterStatus } from '../client/browser.ts'
 import type { Permission } from '../wire/model/permissions/types.ts'
 import { Down } from './down.tsx'
 import { Login } from './login.tsx'
@@ -29,12 +30,13 @@ import { Streams } from './pages/streams.tsx'
 import { UserPage } from './pages/user.tsx'
 import { Users } from './pages/users.tsx'
 import { VirtualHosts } from './pages/virtual-hosts.tsx'
-import { ActionDialog, type ActionProps, DialogContext } from './parts/action.tsx'
+import { Dialogs } from './parts/action.tsx'
 import { MissingMembers, missingMembers } from './parts/missing-members.tsx'
 import { Alerts, Failure } from './parts/notice.tsx'
 import { OwnPassword } from './parts/own-password.tsx'
+import { StaleNotice } from './parts/stale-notice.tsx'
 import { MayContext, mayOf } from './permissions.ts'
-import { SECOND, usePoll } from './poll.ts'
+import { SECOND, usePoll, useStaleness } from './poll.ts'
 import { linkTo, useRoute } from './route.ts'
 import { ClientContext, type Session, useClient, useSession } from './session.ts'
 import { type NodeStatus, statusOf } from './status.ts'
@@ -74,17 +76,15 @@ const pages: readonly Page[] = [
   { path: 'messages', title: 'Message', needs: [], View: MessagePage },
 ]
 
+/** A node gives its status without asking the others. So it counts as silent after this time, long before a timeout. */
+const SILENCE_MS = 2 * SECOND
+
 export function App() {
   const session = useSession()
-  const [dialog, setDialog] = useState<{ readonly action: ActionProps } | undefined>(undefined)
-  // Closes only this dialog: the browser's `close` event comes late, when the user may have opened the next one.
-  const close = () => setDialog((current) => (current === dialog ? undefined : current))
   return (
-    <DialogContext.Provider value={(action) => setDialog({ action })}>
+    <Dialogs>
       <Content session={session} />
-      {/* Changing a user may end this page's session. The dialog is outside `Content`, so it stays open then. */}
-      {dialog !== undefined && <ActionDialog key={dialog} action={dialog.action} close={close} />}
-    </DialogContext.Provider>
+    </Dialogs>
   )
 }
 
@@ -100,16 +100,20 @@ function Content({ session }: { readonly session: Session }) {
     case 'up':
       return (
         <ClientContext.Provider value={phase.client}>
-          <Layout session={session} disconnection={phase.disconnection} />
+          <Layout session={session} />
         </ClientContext.Provider>
       )
   }
 }
 
-function Layout({ session, disconnection }: { readonly session: Session; readonly disconnection: Error | undefined }) {
+function Layout({ session }: { readonly session: Session }) {
   const client = useClient()
   const route = useRoute()
-  const { value: answer, error } = usePoll(() => client.admin.cluster(), 2 * SECOND)
+  const { value: answer, error } = usePoll(
+    (): Promise<ClusterStatus> => client.admin.cluster(answer && { signal: AbortSignal.timeout(SILENCE_MS) }),
+    SECOND,
+  )
+  const staleness = useStaleness()
   const status = answer === undefined ? undefined : statusOf(answer)
   const login = answer?.login
   const may = mayOf(answer?.permissions)
@@ -134,12 +138,8 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
       <header>
         {(may('observe') || may('read')) && <FindMessage />}
         <span class="node">
-          {status !== undefined && (
-            <>
-              <i class={`dot ${disconnection === undefined && isHealthy(status) ? 'good' : 'bad'}`} />
-              {status.clusterName} / {status.node}
-            </>
-          )}
+          <i class={`dot ${staleness === undefined && (status === undefined || isHealthy(status)) ? 'good' : 'bad'}`} />
+          {status === undefined ? answer?.node : `${status.clusterName} / ${status.node}`}
           {login !== undefined && (
             <span class="who">
               <b>{login.user}</b> {login.identity}
@@ -155,12 +155,10 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
           )}
         </span>
       </header>
-      <main>
-        {disconnection !== undefined && (
-          <Failure error={new Error(`No connection to the node: ${disconnection.message}`)} />
-        )}
-        {disconnection === undefined && <Failure error={error} />}
-        {answer === undefined && <p class="nothing">Loading…</p>}
+      <main class={staleness && 'stale'}>
+        <StaleNotice staleness={staleness} status={status} />
+        <Failure error={error} />
+        {answer === undefined && error === undefined && <p class="nothing">Loading…</p>}
         {status !== undefined && <Alerts alarms={status.alarms} />}
         {status !== undefined && <MissingMembers status={status} />}
         {answer !== undefined && View === undefined && (

@@ -2,6 +2,7 @@
  * The page shown while no session can be opened, for example because the cluster has no leader. It reads the node's
  * status over plain HTTP.
  */
+import { MeshError } from '../client/browser.ts'
 import { MissingMembers } from './parts/missing-members.tsx'
 import { NodeDetails } from './parts/node-details.tsx'
 import { Alerts } from './parts/notice.tsx'
@@ -13,10 +14,23 @@ import { useTitle } from './title.ts'
 export function Down({ error, session }: { readonly error: Error; readonly session: Session }) {
   useTitle('No session', 'meshmq')
   const { value: status, error: statusError } = usePoll(() => loadStatus(session), 2 * SECOND)
+  // A browser does not say why a socket has failed, so the text of such an error is only a guess.
+  const isUnreachable = error instanceof MeshError && error.code === 'Connection'
   return (
     <main>
-      <h1>No session</h1>
-      <p>This page keeps trying to connect to the node. The last attempt failed: {error.message}</p>
+      <div class="title">
+        <h1>No session</h1>
+        <p class="buttons">
+          {session.credentials !== undefined && (
+            <button type="button" onClick={session.logOut}>
+              Log out
+            </button>
+          )}
+        </p>
+      </div>
+      <p>
+        This page keeps trying to connect to the node. {!isUnreachable && `The last attempt failed: ${error.message}`}
+      </p>
       {statusError !== undefined && (
         <p class="notice bad">The status of the node is not available: {statusError.message}</p>
       )}
@@ -24,7 +38,7 @@ export function Down({ error, session }: { readonly error: Error; readonly sessi
         <>
           <Alerts alarms={status.alarms} />
           <MissingMembers status={status} />
-          {status.alarms.length === 0 && (
+          {isUnreachable && status.alarms.length === 0 && (
             <p class="notice">
               The node is ready, but refuses connections from this page. If you have opened the page under a host name,
               start the node with <code>--origin {location.origin}</code>.

@@ -4,6 +4,7 @@
  */
 
 const RELOADED = 'meshmq.reloaded'
+const REQUEST_MS = 2_000
 
 /** Whether a proxy has answered in place of the node, whose own 401 has a challenge for a bearer token. */
 export function isProxyRefusal({ type, status, headers }: Response): boolean {
@@ -13,7 +14,12 @@ export function isProxyRefusal({ type, status, headers }: Response): boolean {
 
 /** A browser does not say why a WebSocket was refused. So this requests a file that the node gives to everyone. */
 export function proxyNeedsLogin(): Promise<boolean> {
-  const request = { method: 'HEAD', redirect: 'manual', cache: 'no-store' } as const
+  const request = {
+    method: 'HEAD',
+    redirect: 'manual',
+    cache: 'no-store',
+    signal: AbortSignal.timeout(REQUEST_MS),
+  } as const
   return fetch('dashboard/index.html', request).then(isProxyRefusal, () => false)
 }
 

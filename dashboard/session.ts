@@ -2,6 +2,7 @@
 import { createContext } from 'preact'
 import { useCallback, useContext, useEffect, useState } from 'preact/hooks'
 import { type Client, connect, MeshError } from '../client/browser.ts'
+import { refreshPage } from './poll.ts'
 import { allowReload, isProxyRefusal, proxyNeedsLogin, reloadOnce } from './proxy.ts'
 
 /**
@@ -20,8 +21,8 @@ export type Phase =
   | { readonly type: 'login'; readonly rejection: string | undefined }
   /** There is no session, for example because the cluster has no leader. */
   | { readonly type: 'down'; readonly error: Error }
-  /** `disconnection`: the connection is lost, and the client is reconnecting. */
-  | { readonly type: 'up'; readonly client: Client; readonly disconnection: Error | undefined }
+  /** The client may be reconnecting, which the page learns from its unanswered requests. */
+  | { readonly type: 'up'; readonly client: Client }
 
 export interface Session {
   readonly phase: Phase
@@ -34,8 +35,9 @@ const KEY = 'meshmq.credentials'
 const STATUS = 'status?stateHash=0'
 const CONNECT_MS = 4_000
 const RETRY_MS = 2_000
-/** A lost connection is shown only if it is not back within this time. */
-const DISCONNECT_NOTICE_MS = 1_500
+const RECONNECT_MS_MAX = 1_000
+/** How long a dialog waits for the outcome of a command. It is enough for an election. */
+const COMMAND_MS = 10_000
 const EXPIRED = /the token has expired$/
 const NO_CREDENTIALS = /the cluster needs a token/
 /** The node lists the names at the end of its error. */
@@ -71,7 +73,11 @@ export function useSession(): Session {
 
 /** Fetches the node's status over HTTP, which works without a session. */
 export async function fetchStatus(credentials: Credentials | undefined): Promise<Response> {
-  const request = { headers: authorizationOf(credentials), redirect: 'manual' } as const
+  const request = {
+    headers: authorizationOf(credentials),
+    redirect: 'manual',
+    signal: AbortSignal.timeout(CONNECT_MS),
+  } as const
   // With `credentials: 'omit'` the browser does not show its own password prompt after a 401 response.
   const response = await fetch(STATUS, { ...request, credentials: 'omit' })
   // But a proxy needs its cookie.
@@ -127,12 +133,14 @@ class Connector {
         ...this.#credentials,
         name: 'dashboard',
         connectTimeoutMs: CONNECT_MS,
+        publishTimeoutMs: COMMAND_MS,
+        reconnect: { maxMs: RECONNECT_MS_MAX },
         logger: false,
       })
       if (this.#isOver) return void client.close()
       this.#client = client
       allowReload()
-      this.#onPhase({ type: 'up', client, disconnection: undefined })
+      this.#onPhase({ type: 'up', client })
       await this.#follow(client)
     } catch (error) {
       await this.#failed(error as Error)
@@ -152,15 +160,14 @@ class Connector {
 
   async #follow(client: Client): Promise<void> {
     for await (const status of client.status()) {
-      if (status.type === 'connected') {
-        this.#cancelTimer()
-        this.#onPhase({ type: 'up', client, disconnection: undefined })
-      } else if (status.type === 'closed' && status.error !== undefined) throw status.error
+      if (status.type === 'connected' || status.type === 'disconnected') refreshPage()
+      if (status.type === 'connected') this.#cancelTimer()
+      else if (status.type === 'closed' && status.error !== undefined) throw status.error
       else if (status.type === 'disconnected') {
         const { error } = status
         // The cluster no longer accepts this login, because its user was changed or removed.
         if (error.code === 'Unauthorized' && !this.#isExpiredAtProxy(error)) throw error
-        this.#timer = setTimeout(() => void this.#stillDisconnected(client, error), DISCONNECT_NOTICE_MS)
+        this.#timer = setTimeout(() => void this.#stillDisconnected(client, error), RETRY_MS)
       }
     }
   }
@@ -174,7 +181,6 @@ class Connector {
       void client.close()
       return this.open()
     }
-    this.#onPhase({ type: 'up', client, disconnection: error })
     this.#timer = setTimeout(() => void this.#stillDisconnected(client, error), RETRY_MS)
   }
 

@@ -28,3 +28,8 @@ export function statusOf(status: ClusterStatus): NodeStatus | undefined {
 export function isNodeAlarm(alarm: string): boolean {
   return !alarm.endsWith(SCHEDULES_WARNING)
 }
+
+/** The address of the dashboard of the member with this URL. */
+export function dashboardOf(url: string): string {
+  return url.replace(/^ws/, 'http').replace(/\/$/, '')
+}

@@ -2,6 +2,9 @@
 import { clientUrl } from './server-url.ts'
 import type { Socket, SocketHandlers } from './socket.ts'
 
+/** The nodes that have accepted this page's origin. */
+const reached = new Set<string>()
+
 export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket {
   const socket = new WebSocket(clientUrl(url))
   socket.binaryType = 'arraybuffer'
@@ -14,6 +17,7 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
   }
   socket.onopen = () => {
     wasOpen = true
+    reached.add(url)
     handlers.onOpen()
   }
   socket.onmessage = ({ data }) => {
@@ -22,7 +26,7 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
   // Errors are ignored, since a `close` event always follows. The listener is needed because some WebSockets outside
   // browsers throw an error that has no listener.
   socket.onerror = () => {}
-  socket.onclose = ({ code, reason }) => end(reason || (wasOpen ? `closed with code ${code}` : neverOpened()))
+  socket.onclose = ({ code, reason }) => end(reason || (wasOpen ? `closed with code ${code}` : neverOpened(url)))
   return {
     send(frame) {
       if (socket.readyState === WebSocket.OPEN) socket.send(frame as Uint8Array<ArrayBuffer>)
@@ -37,7 +41,8 @@ export function openBrowserSocket(url: string, handlers: SocketHandlers): Socket
 }
 
 /** Lists the likely causes why a socket never opened, since a browser hides the real one. */
-function neverOpened(): string {
+function neverOpened(url: string): string {
+  if (reached.has(url)) return 'the node cannot be reached'
   const origin = globalThis.location?.origin
   const page = origin === undefined ? 'this page' : `pages from ${origin}`
   return `no connection, and the browser does not say why: no node listens there, or the node refuses ${page} (its option \`origins\`)`

@@ -17,7 +17,7 @@ export function BindingCondition({ binding }: { readonly binding: Pick<ExchangeB
 }
 
 /** The props of the Bind action: the queue or exchange of the open page. The dialog asks for the other end. */
-type BindProps = ({ readonly queue: string } | { readonly exchange: string }) & { readonly refresh: () => void }
+type BindProps = { readonly queue: string } | { readonly exchange: string }
 
 const destinations = [
   ['queue', 'Queue'],
@@ -35,7 +35,6 @@ export function Bind(props: BindProps) {
     const pairs = pairsIn(values, 'arguments')
     const key = String(values.get('key'))
     await raw.command({ type: 'bindExchange', ...ends, key, ...(pairs && { arguments: headersText(pairs) }) })
-    props.refresh()
     return 'The binding is added.'
   }
   return (
@@ -65,12 +64,11 @@ export function Bind(props: BindProps) {
   )
 }
 
-export function Unbind({ binding, refresh }: { readonly binding: ExchangeBinding; readonly refresh: () => void }) {
+export function Unbind({ binding }: { readonly binding: ExchangeBinding }) {
   const raw = RawClient.of(useClient())
   const destination = binding.queue ?? binding.toExchange
   const unbind = async () => {
     await raw.command({ type: 'unbindExchange', ...binding })
-    refresh()
     return 'The binding is removed.'
   }
   if (!useMay()('configure', destination)) return null

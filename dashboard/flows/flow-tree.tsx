@@ -25,11 +25,11 @@ const states: Readonly<Record<FlowStatus['state'], string>> = {
 
 export function FlowTree({ queue, id }: { readonly queue: string; readonly id: string }) {
   const client = useClient()
-  const {
-    value: root,
-    error,
-    refresh,
-  } = usePoll(() => client.queue(queue).flowOf(id).catch(unlessForbidden), 2 * SECOND, `${queue} ${id}`)
+  const { value: root, error } = usePoll(
+    () => client.queue(queue).flowOf(id).catch(unlessForbidden),
+    2 * SECOND,
+    `${queue} ${id}`,
+  )
   if (root === undefined) return <Failure error={error} />
   return (
     <>
@@ -39,7 +39,7 @@ export function FlowTree({ queue, id }: { readonly queue: string; readonly id: s
           <Action
             label="Resume flow"
             question="Retries the failed jobs of this flow. Their parents wait for them again, and completed jobs keep their results."
-            run={() => client.queue(queue).resumeFlow(id).then(resumedText).finally(refresh)}
+            run={() => client.queue(queue).resumeFlow(id).then(resumedText)}
           />
         )}
       </div>

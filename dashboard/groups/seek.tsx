@@ -5,7 +5,7 @@ import { count, counted } from '../format.ts'
 import { Action } from '../parts/action.tsx'
 import { SelectField, textIn } from '../parts/fields.tsx'
 import { useMay } from '../permissions.ts'
-import { SECOND, usePoll } from '../poll.ts'
+import { isUnanswered, SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
 const effects: Readonly<Record<GroupKind, string>> = {
@@ -24,7 +24,7 @@ const targets = [
 
 type SeekCall = (target: string, text: string, dryRun: boolean) => Promise<SeekResult>
 
-export function Seek({ group, refresh }: { readonly group: GroupDetails; readonly refresh: () => void }) {
+export function Seek({ group }: { readonly group: GroupDetails }) {
   const { admin } = useClient()
   const may = useMay()
   const { kind, stream, group: name } = group
@@ -39,7 +39,6 @@ export function Seek({ group, refresh }: { readonly group: GroupDetails; readonl
     await admin.seekGroup(group, positionOf(target, text), { dryRun })
   const run = async (values: FormData) => {
     const result = await seek(textIn(values, 'target')!, textIn(values, 'position') ?? '', false)
-    refresh()
     return `The lag has changed ${changeText(result)}.`
   }
   return (
@@ -61,9 +60,11 @@ function SeekFields({ group, seek }: { readonly group: GroupDetails; readonly se
   const dryRun = () =>
     seek(target, text, true).then(
       (result) => ({ key, isBad: false, text: `the lag would change ${changeText(result)}.` }),
-      (error: Error) => ({ key, isBad: true, text: error.message }),
+      (error: Error) => (isUnanswered(error) ? Promise.reject(error) : { key, isBad: true, text: error.message }),
     )
   const { value } = usePoll(dryRun, 3 * SECOND, key)
+  const { admin } = useClient()
+  const { members } = usePoll(() => admin.group(group), 2 * SECOND).value ?? group
   const preview = value?.key === key ? value : undefined
   const input = {
     name: 'position',
@@ -96,8 +97,8 @@ function SeekFields({ group, seek }: { readonly group: GroupDetails; readonly se
       <p class={preview?.isBad ? 'notice bad' : 'notice'} aria-live="polite">
         Dry run: {preview?.text ?? '…'}
       </p>
-      {group.kind === 'kafka' && group.members > 0 && (
-        <p class="notice bad">The group has {counted(group.members, 'member')}. Stop its consumers before the seek.</p>
+      {group.kind === 'kafka' && members > 0 && (
+        <p class="notice bad">The group has {counted(members, 'member')}. Stop its consumers before the seek.</p>
       )}
     </>
   )

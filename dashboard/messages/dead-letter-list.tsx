@@ -40,10 +40,9 @@ interface DeadLetterListProps {
   readonly origin?: string
   /** A queue whose ready messages are all listed, including those that are not dead letters. */
   readonly holder?: string
-  readonly refresh: () => void
 }
 
-export function DeadLetterList({ route, counts, origin, holder, refresh }: DeadLetterListProps) {
+export function DeadLetterList({ route, counts, origin, holder }: DeadLetterListProps) {
   const client = useClient()
   const may = useMay()
   const [redrives, setRedrives] = useState(0)
@@ -64,7 +63,6 @@ export function DeadLetterList({ route, counts, origin, holder, refresh }: DeadL
     for (const queue of queues)
       moved += await client.queue(queue).redrive({ origin: filter.queue, reason: filter.reason })
     setRedrives((before) => before + 1)
-    refresh()
     return `${counted(moved, 'message')} redriven.`
   }
   const linkOf = (row: LocatedDeadLetterCount) =>
@@ -120,7 +118,6 @@ export function DeadLetterList({ route, counts, origin, holder, refresh }: DeadL
         sources={sources}
         search={search}
         revision={JSON.stringify(counts)}
-        refresh={refresh}
       />
     </>
   )

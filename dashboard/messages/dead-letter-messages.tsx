@@ -26,15 +26,13 @@ interface DeadLetterMessagesProps {
   readonly search: string
   /** A value that changes whenever the counts of dead letters change. */
   readonly revision: string
-  /** Reloads the page's data after an action has changed a message. */
-  readonly refresh: () => void
 }
 
 /** A row's key includes the origin: a message that failed in several queues has several dead letters with one id. */
 const keyOf = ({ queue, message }: DeadLetterRow): string => JSON.stringify([queue, message.id, originOf(message)])
 
 /** Lists the dead letters of `sources`. Give the component a new Preact `key` when the search or filter changes. */
-export function DeadLetterMessages({ sources, search, revision, refresh }: DeadLetterMessagesProps) {
+export function DeadLetterMessages({ sources, search, revision }: DeadLetterMessagesProps) {
   const client = useClient()
   const may = useMay()
   const { page, error, isFirst, restart, older, drop } = usePages(sources, search)
@@ -54,7 +52,6 @@ export function DeadLetterMessages({ sources, search, revision, refresh }: DeadL
     drop(keys)
     setSelection((all) => all.filter((key) => !keys.includes(key)))
     shownRevision.current = ''
-    refresh()
   }
   const toggle = (key: string): void =>
     setSelection(selection.includes(key) ? selection.filter((each) => each !== key) : [...selection, key])
@@ -116,7 +113,7 @@ export function DeadLetterMessages({ sources, search, revision, refresh }: DeadL
                 <MessageActions
                   queue={queue}
                   message={message}
-                  refresh={(hasChanged) => (hasChanged ? changed([row]) : restart())}
+                  onEnd={(hasChanged) => (hasChanged ? changed([row]) : restart())}
                 />
               </td>
             </tr>

@@ -7,7 +7,7 @@ import { useClient } from '../session.ts'
 interface MessageActionsProps {
   readonly queue: string
   readonly message: Pick<ListedMessage, 'id' | 'state' | 'isDeadLetter' | 'deadLetters'>
-  readonly refresh: (hasChanged: boolean) => void
+  readonly onEnd?: (hasChanged: boolean) => void
 }
 
 /** The queue that a dead letter came from. Undefined for other messages. */
@@ -15,7 +15,7 @@ export function originOf({ isDeadLetter, deadLetters }: Pick<ListedMessage, 'isD
   return isDeadLetter ? deadLetters[0]?.queue : undefined
 }
 
-export function MessageActions({ queue: name, message, refresh }: MessageActionsProps) {
+export function MessageActions({ queue: name, message, onEnd }: MessageActionsProps) {
   const queue = useClient().queue(name)
   const may = useMay()
   const { id, state } = message
@@ -25,7 +25,7 @@ export function MessageActions({ queue: name, message, refresh }: MessageActions
   // Returns an action's result text: `missed` if the message has left its state since the page showed it.
   const report = async (call: Promise<boolean | number>, done: string, missed: string) => {
     const wasThere = await call
-    refresh(Boolean(wasThere))
+    onEnd?.(Boolean(wasThere))
     return wasThere ? done : `Nothing has changed: ${missed}.`
   }
   return (

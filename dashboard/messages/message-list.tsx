@@ -18,8 +18,6 @@ interface MessageListProps {
   readonly route: Route
   readonly queue: string
   readonly state: ListedMessage['state']
-  /** Reloads the page's data after an action has changed a message. */
-  readonly refresh: () => void
 }
 
 const times = {
@@ -32,7 +30,7 @@ const times = {
 
 export const deathOf = ({ isDeadLetter, deadLetters }: ListedMessage) => (isDeadLetter ? deadLetters[0] : undefined)
 
-export function MessageList({ route, queue, state, refresh }: MessageListProps) {
+export function MessageList({ route, queue, state }: MessageListProps) {
   const client = useClient()
   const after = route.params.get('after') ?? undefined
   const options = { state, after, max: PAGE_ROWS }
@@ -50,10 +48,6 @@ export function MessageList({ route, queue, state, refresh }: MessageListProps) 
     { label: time.label, isNumber: true },
     { label: '', isNumber: true },
   ]
-  const changed = () => {
-    poll.refresh()
-    refresh()
-  }
   return (
     <div class="messages" aria-busy={!isCurrent}>
       <Failure error={poll.error} />
@@ -75,7 +69,7 @@ export function MessageList({ route, queue, state, refresh }: MessageListProps) 
             <td class="number">
               <Time at={time.of(message)} />
             </td>
-            <td class="number">{isCurrent && <MessageActions queue={queue} message={message} refresh={changed} />}</td>
+            <td class="number">{isCurrent && <MessageActions queue={queue} message={message} />}</td>
           </tr>
         ))}
       </Table>

@@ -33,11 +33,7 @@ const columns: readonly Column[] = [
 export function Connections({ route }: PageProps) {
   const client = useClient()
   const options = listOptions(route, sorts)
-  const { value, error, refresh } = usePoll(
-    () => client.admin.connections(options),
-    2 * SECOND,
-    JSON.stringify(options),
-  )
+  const { value, error } = usePoll(() => client.admin.connections(options), 2 * SECOND, JSON.stringify(options))
   return (
     <>
       <div class="title">
@@ -49,7 +45,7 @@ export function Connections({ route }: PageProps) {
         <>
           <List route={route} columns={columns} sort={options.sort} descending={options.descending}>
             {value.connections.map((connection) => (
-              <Row key={connection.session} connection={connection} refresh={refresh} />
+              <Row key={connection.session} connection={connection} />
             ))}
           </List>
           {value.total === 0 && <Nothing>No client matches.</Nothing>}
@@ -60,7 +56,7 @@ export function Connections({ route }: PageProps) {
   )
 }
 
-function Row({ connection, refresh }: { readonly connection: Connection; readonly refresh: () => void }) {
+function Row({ connection }: { readonly connection: Connection }) {
   const {
     session,
     client: name,
@@ -84,7 +80,6 @@ function Row({ connection, refresh }: { readonly connection: Connection; readonl
       : 'The client may connect again.'
   const close = async (): Promise<string> => {
     await client.admin.closeConnection(session)
-    refresh()
     return 'The connection is closed.'
   }
   return (

@@ -7,7 +7,7 @@ import { useClient } from '../session.ts'
 
 export function DeadLetters({ route }: PageProps) {
   const client = useClient()
-  const { value: counts, error, refresh } = usePoll(() => client.deadLetterCounts(), 2 * SECOND)
+  const { value: counts, error } = usePoll(() => client.deadLetterCounts(), 2 * SECOND)
   return (
     <>
       <div class="title">
@@ -16,7 +16,7 @@ export function DeadLetters({ route }: PageProps) {
       </div>
       <Failure error={error} />
       {counts?.length === 0 && <Nothing>There are no dead letters.</Nothing>}
-      <DeadLetterList route={route} counts={counts ?? []} refresh={refresh} />
+      <DeadLetterList route={route} counts={counts ?? []} />
     </>
   )
 }

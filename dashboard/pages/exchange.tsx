@@ -29,7 +29,7 @@ export function ExchangePage({ route }: PageProps) {
   const { admin } = useClient()
   const may = useMay()
   const name = route.name!
-  const { value: exchanges, error, refresh } = usePoll(() => admin.exchanges(), 3 * SECOND)
+  const { value: exchanges, error } = usePoll(() => admin.exchanges(), 3 * SECOND)
   const exchange = exchanges?.find((each) => each.exchange === name)
   const { offset, limit } = listOptions(route, ['name'])
   const incoming = (exchanges ?? []).flatMap(({ exchange: source, bindings }) =>
@@ -46,7 +46,7 @@ export function ExchangePage({ route }: PageProps) {
             <ExchangeBadges exchange={exchange} />
             <p class="buttons">
               {!exchange.internal && <PublishToExchange exchange={name} />}
-              {may('configure') && <Bind exchange={name} refresh={refresh} />}
+              {may('configure') && <Bind exchange={name} />}
               {may('configure', name) && !isBuiltIn(name) && <DeleteExchange exchange={exchange} />}
             </p>
           </>
@@ -73,7 +73,7 @@ export function ExchangePage({ route }: PageProps) {
                   <BindingCondition binding={binding} />
                 </td>
                 <td class="number">
-                  <Unbind binding={commandOf(name, binding)} refresh={refresh} />
+                  <Unbind binding={commandOf(name, binding)} />
                 </td>
               </tr>
             ))}
@@ -94,7 +94,7 @@ export function ExchangePage({ route }: PageProps) {
                   <BindingCondition binding={binding} />
                 </td>
                 <td class="number">
-                  <Unbind binding={binding} refresh={refresh} />
+                  <Unbind binding={binding} />
                 </td>
               </tr>
             ))}

@@ -20,9 +20,9 @@ export function GroupPage({ route }: PageProps) {
   const stream = route.params.get('stream') ?? ''
   const kind = (route.params.get('kind') ?? undefined) as GroupKind | undefined
   const load = () => admin.group({ stream, group: route.name!, kind })
-  const { value, error, refresh } = usePoll(load, 2 * SECOND, `${kind} ${stream}`)
+  const { value, error } = usePoll(load, 2 * SECOND, `${kind} ${stream}`)
   // After a change of the URL, the last answer may be about another group with the same name.
-  const isCurrent = value?.stream === stream && value.kind === (kind ?? value.kind) && !isNotFound(error)
+  const isCurrent = value?.stream === stream && value.kind === (kind ?? value.kind)
   const group = isCurrent ? value : undefined
   // An SDK group is a queue, a Kafka group has a name of its own, and a Redis group is a part of its stream.
   const name = { sdk: `${stream}.${route.name}`, kafka: route.name!, redis: stream }[group?.kind ?? 'sdk']
@@ -33,7 +33,7 @@ export function GroupPage({ route }: PageProps) {
         <h1>{route.name}</h1>
         {group && <BadgeList badges={badgesOf(group)} />}
         <ProtectedBadge pattern={group && !group.inMemory ? pattern : undefined} />
-        <p class="buttons">{group && <Seek group={group} refresh={refresh} />}</p>
+        <p class="buttons">{group && <Seek group={group} />}</p>
       </div>
       {isNotFound(error) ? <Nothing>There is no such group.</Nothing> : <Failure error={error} />}
       {group && (

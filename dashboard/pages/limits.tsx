@@ -34,7 +34,7 @@ const fieldLabels = { count: 'Limit', bytes: 'Limit in bytes', ms: 'Limit in mil
 export function Limits() {
   const { admin } = useClient()
   const isAdmin = useMay()('admin')
-  const { value: limits, error, refresh } = usePoll(() => admin.limits(), 3 * SECOND)
+  const { value: limits, error } = usePoll(() => admin.limits(), 3 * SECOND)
   return (
     <>
       <div class="title">
@@ -55,7 +55,7 @@ export function Limits() {
                 {used >= WARNING_SHARE * limit ? <span class="badge warning">{percent}</span> : percent}
               </td>
               <td class="number minor">{memoryBytes > 0 && bytes(memoryBytes)}</td>
-              <td class="number">{isAdmin && <ChangeLimit usage={each} refresh={refresh} />}</td>
+              <td class="number">{isAdmin && <ChangeLimit usage={each} />}</td>
             </tr>
           )
         })}
@@ -64,13 +64,12 @@ export function Limits() {
   )
 }
 
-function ChangeLimit({ usage, refresh }: { readonly usage: LimitUsage; readonly refresh: () => void }) {
+function ChangeLimit({ usage }: { readonly usage: LimitUsage }) {
   const { admin } = useClient()
   const { name, unit, limit, byDefault, highest } = usage
   const change = async (values: FormData) => {
     const value = values.get('value')
     await admin.setLimit(name, value === '' ? null : Number(value))
-    refresh()
     return `The limit ${name} is changed.`
   }
   return (

@@ -32,16 +32,14 @@ export function MessagePage({ route }: PageProps) {
   const may = useMay()
   const id = route.name ?? ''
   const wanted = Object.fromEntries(route.params)
-  const { value, error, refresh } = usePoll(() => load(client, id, wanted), 2 * SECOND, JSON.stringify(wanted))
+  const { value, error } = usePoll(() => load(client, id, wanted), 2 * SECOND, JSON.stringify(wanted))
   const { found, copy, message, refusal } = value ?? {}
   return (
     <>
       <div class="title">
         <h1>Message {id}</h1>
         <p class="buttons">
-          {copy !== undefined && message !== undefined && (
-            <MessageActions queue={copy.queue} message={message} refresh={refresh} />
-          )}
+          {copy !== undefined && message !== undefined && <MessageActions queue={copy.queue} message={message} />}
         </p>
       </div>
       <Failure error={error ?? refusal} />

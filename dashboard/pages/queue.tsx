@@ -26,8 +26,7 @@ import { useClient } from '../session.ts'
 export function QueuePage({ route }: PageProps) {
   const client = useClient()
   const name = route.name!
-  const { value, error, refresh } = usePoll(() => client.queue(name).stats(), SECOND)
-  const stats = isNotFound(error) ? undefined : value
+  const { value: stats, error } = usePoll(() => client.queue(name).stats(), SECOND)
   const pattern = useProtection()({ ...stats, name })
   return (
     <>
@@ -41,13 +40,13 @@ export function QueuePage({ route }: PageProps) {
             Lag and seek
           </a>
         )}
-        {stats !== undefined && <QueueActions queue={stats} isProtected={pattern !== undefined} refresh={refresh} />}
+        {stats !== undefined && <QueueActions queue={stats} isProtected={pattern !== undefined} />}
       </div>
       {isNotFound(error) ? <Nothing>There is no such queue.</Nothing> : <Failure error={error} />}
       {stats !== undefined && (
         <div class="queue">
           <Activity queue={stats} />
-          <QueueTabs route={route} queue={stats} refresh={refresh} />
+          <QueueTabs route={route} queue={stats} />
         </div>
       )}
     </>
@@ -80,18 +79,14 @@ function Activity({ queue: { queue, ready, unsettled, delayed, blocked } }: { re
 interface QueueTabsProps {
   readonly route: Route
   readonly queue: QueueStats
-  readonly refresh: () => void
 }
 
-function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
+function QueueTabs({ route, queue: stats }: QueueTabsProps) {
   const client = useClient()
   const { queue, ready, delayed, unsettled, consumers, bindings, boundTo = [] } = stats
   const own = usePoll(() => deadLettersFrom(client, stats), 2 * SECOND)
   const held = usePoll(() => client.queue(queue).deadLetterCounts(), 2 * SECOND)
-  const refreshAll = () => {
-    for (const each of [refresh, own.refresh, held.refresh]) each()
-  }
-  const messages = { route, queue, refresh: refreshAll }
+  const messages = { route, queue }
   const heldHere = (held.value ?? []).map((row) => ({ ...row, deadLetterQueue: queue }))
   const tabs = [
     {
@@ -100,7 +95,7 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
       count: ready,
       view:
         heldHere.length > 0 && stats.group === undefined ? (
-          <DeadLetterList route={route} counts={heldHere} holder={queue} refresh={refreshAll} />
+          <DeadLetterList route={route} counts={heldHere} holder={queue} />
         ) : (
           <MessageList {...messages} state="ready" />
         ),
@@ -126,7 +121,7 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
         <>
           <Failure error={own.error} />
           {own.value?.length === 0 && <Nothing>{noDeadLetters(stats)}</Nothing>}
-          <DeadLetterList route={route} counts={own.value ?? []} origin={queue} refresh={refreshAll} />
+          <DeadLetterList route={route} counts={own.value ?? []} origin={queue} />
         </>
       ),
     },
@@ -138,9 +133,9 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
       id: 'bindings',
       label: 'Bindings',
       count: bindings.length + boundTo.length,
-      view: <Bindings queue={stats} refresh={refresh} />,
+      view: <Bindings queue={stats} />,
     },
-    { id: 'settings', label: 'Settings', view: <SettingsTable queue={stats} refresh={refresh} /> },
+    { id: 'settings', label: 'Settings', view: <SettingsTable queue={stats} /> },
   ]
   const { id, label, view } = openTab(route, tabs)
   return (

@@ -16,12 +16,12 @@ import { useClient } from '../session.ts'
 export function SchedulePage({ route }: PageProps) {
   const client = useClient()
   const id = route.name!
-  const { value: schedule, error, refresh } = usePoll(async () => (await client.getSchedule(id)) ?? null, 2 * SECOND)
+  const { value: schedule, error } = usePoll(async () => (await client.getSchedule(id)) ?? null, 2 * SECOND)
   return (
     <>
       <div class="title">
         <h1>{id}</h1>
-        <p class="buttons">{schedule && <ScheduleActions schedule={schedule} refresh={refresh} />}</p>
+        <p class="buttons">{schedule && <ScheduleActions schedule={schedule} />}</p>
       </div>
       <Failure error={error ?? (schedule?.problem && new Error(schedule.problem.message))} />
       {schedule === null && <Nothing>There is no such schedule.</Nothing>}

@@ -36,7 +36,7 @@ const columns: readonly Column[] = [
 
 export function Schedules({ route }: PageProps) {
   const client = useClient()
-  const { value: schedules, error, refresh } = usePoll(() => client.schedules(), 2 * SECOND)
+  const { value: schedules, error } = usePoll(() => client.schedules(), 2 * SECOND)
   const { search, offset, limit } = listOptions(route, ['name'])
   const found = schedules?.filter(({ id }) => id.toLowerCase().includes(search.toLowerCase()))
   return (
@@ -45,7 +45,7 @@ export function Schedules({ route }: PageProps) {
         <h1>Schedules</h1>
         <Search route={route} label="Search schedules" />
         <p class="buttons">
-          <AddSchedule refresh={refresh} />
+          <AddSchedule />
         </p>
       </div>
       <Failure error={error} />
@@ -72,7 +72,7 @@ export function Schedules({ route }: PageProps) {
               </td>
               <td class="number minor">{count(runs)}</td>
               <td class="number minor">
-                <ScheduleActions schedule={schedule} refresh={refresh} />
+                <ScheduleActions schedule={schedule} />
               </td>
             </tr>
           )

@@ -43,8 +43,7 @@ export function StreamPage({ route }: PageProps) {
   const client = useClient()
   const may = useMay()
   const name = route.name!
-  const { value, error } = usePoll(() => client.stream(name).stats(), SECOND)
-  const stats = isNotFound(error) ? undefined : value
+  const { value: stats, error } = usePoll(() => client.stream(name).stats(), SECOND)
   const pattern = useProtection()({ name })
   return (
     <>

@@ -13,18 +13,16 @@ import { useClient } from '../session.ts'
 export function UserPage({ route }: PageProps) {
   const { admin } = useClient()
   const name = route.name!
-  const { value: users, error, refresh } = usePoll(() => admin.users(), 3 * SECOND)
+  const { value: users, error } = usePoll(() => admin.users(), 3 * SECOND)
   const user = users?.find((each) => each.user === name)
   const change = async (changes: UserChanges) => {
     // Check that the user still exists, because `setUser` would recreate a user that was removed meanwhile.
     const isKnown = (await admin.users()).some((each) => each.user === name)
     if (!isKnown) throw new Error(`There is no user ${name} any more.`)
     await admin.setUser(name, changes)
-    refresh()
   }
   const remove = async () => {
     await admin.removeUser(name)
-    refresh()
     return `${name} is removed.`
   }
   return (

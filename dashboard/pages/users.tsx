@@ -22,7 +22,7 @@ const columns: readonly Column[] = [
 
 export function Users({ route }: PageProps) {
   const client = useClient()
-  const { value: users, error, refresh } = usePoll(() => client.admin.users(), 3 * SECOND)
+  const { value: users, error } = usePoll(() => client.admin.users(), 3 * SECOND)
   const { search, offset, limit } = listOptions(route, ['name'])
   const found = users?.filter(({ user }) => user.toLowerCase().includes(search.toLowerCase())) ?? []
   return (
@@ -30,7 +30,7 @@ export function Users({ route }: PageProps) {
       <div class="title">
         <h1>Users</h1>
         <Search route={route} label="Search users" />
-        <p class="buttons">{users !== undefined && <AddUser isFirst={users.length === 0} refresh={refresh} />}</p>
+        <p class="buttons">{users !== undefined && <AddUser isFirst={users.length === 0} />}</p>
       </div>
       <Failure error={error} />
       {users?.length === 0 && <Nothing>There are no users. Every client that can connect has all permissions.</Nothing>}
@@ -55,7 +55,7 @@ export function Users({ route }: PageProps) {
   )
 }
 
-function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly refresh: () => void }) {
+function AddUser({ isFirst }: { readonly isFirst: boolean }) {
   const { admin } = useClient()
   const add = async (values: FormData) => {
     const name = String(values.get('name'))
@@ -63,7 +63,6 @@ function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly ref
     const users = await admin.users()
     if (users.some(({ user }) => user === name)) throw new Error(`There is a user ${name} already.`)
     await admin.setUser(name, { ...secrets, rights: changedPermissions(values) })
-    refresh()
     return (
       <>
         {name} can log in. <NewToken {...secrets} />

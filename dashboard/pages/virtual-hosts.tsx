@@ -24,12 +24,11 @@ const columns: readonly Column[] = [
 export function VirtualHosts({ route }: PageProps) {
   const { admin } = useClient()
   const isAdmin = useMay()('admin')
-  const { value: hosts, error, refresh } = usePoll(() => admin.virtualHosts(), 3 * SECOND)
+  const { value: hosts, error } = usePoll(() => admin.virtualHosts(), 3 * SECOND)
   const { offset, limit } = listOptions(route, ['name'])
   const add = async (values: FormData) => {
     const name = String(values.get('name'))
     await admin.addVirtualHost(name, { adopt: values.has('adopt') })
-    refresh()
     return `The virtual host ${name} is added.`
   }
   return (
@@ -71,7 +70,7 @@ export function VirtualHosts({ route }: PageProps) {
             <td class="number">
               <a href={linkTo('exchanges', undefined, { search: `${host.prefix}.` })}>{count(host.exchanges)}</a>
             </td>
-            <td class="number">{isAdmin && <RemoveVirtualHost host={host} refresh={refresh} />}</td>
+            <td class="number">{isAdmin && <RemoveVirtualHost host={host} />}</td>
           </tr>
         ))}
       </Table>
@@ -86,12 +85,11 @@ const choices = [
   ['force', 'Delete them, with their messages'],
 ] as const
 
-function RemoveVirtualHost({ host, refresh }: { readonly host: VirtualHost; readonly refresh: () => void }) {
+function RemoveVirtualHost({ host }: { readonly host: VirtualHost }) {
   const { admin } = useClient()
   const remove = async (values: FormData) => {
     const contents = values.get('contents')
     await admin.removeVirtualHost(host.name, { keep: contents === 'keep', force: contents === 'force' })
-    refresh()
     return `The virtual host ${host.name} is removed.`
   }
   return (

@@ -1,9 +1,15 @@
-/** Buttons for actions that change the cluster. A dialog asks for confirmation, and then shows the result. */
+/** Buttons for actions that change the cluster. A dialog asks for confirmation, and then shows the outcome. */
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { type Client, MeshError } from '../../client/browser.ts'
+import type { May } from '../../wire/model/permissions/decisions.ts'
+import { MayContext, useMay } from '../permissions.ts'
+import { refreshPage, useStaleness } from '../poll.ts'
+import { ClientContext, useClient } from '../session.ts'
 import { Failure } from './notice.tsx'
+import { StaleNotice } from './stale-notice.tsx'
 
-export interface ActionProps {
+interface ActionProps {
   /** The label of the button, and of the dialog's submit button. */
   readonly label: string
   /** The text of the dialog, which describes the effect of the action. */
@@ -11,62 +17,107 @@ export interface ActionProps {
   readonly fields?: ComponentChildren
   readonly isDangerous?: boolean
   readonly isMain?: boolean
-  /** Runs the action with the values of the fields. Resolves with a sentence that describes the result. */
+  /**
+   * Runs the action with the values of the fields. Resolves with a sentence that describes the result. The dialog offers
+   * another try only after an error that has changed nothing, as a `MeshError`'s `outcome` tells.
+   */
   readonly run: (values: FormData) => Promise<ComponentChildren>
 }
 
-/** Opens the dialog of the page. The dialog does not belong to the button, which may be gone before the action ends. */
-export const DialogContext = createContext<(action: ActionProps) => void>(() => {})
+/** An action with the contexts of its button, which may be gone before the action ends. */
+interface OpenAction extends ActionProps {
+  readonly client: Client
+  readonly may: May
+}
+
+const DialogContext = createContext<(action: OpenAction) => void>(() => {})
 
 export function Action(action: ActionProps) {
   const openDialog = useContext(DialogContext)
+  const [client, may] = [useClient(), useMay()]
   return (
     <button
       type="button"
       class={action.isDangerous ? 'danger' : action.isMain ? 'main' : ''}
-      onClick={() => openDialog(action)}
+      onClick={() => openDialog({ ...action, client, may })}
     >
       {action.label}
     </button>
   )
 }
 
-type State = 'asking' | 'running' | { readonly done: ComponentChildren }
+/** Holds the dialogs of all actions within it, so that they outlast a page, and a session that an action has ended. */
+export function Dialogs({ children }: { readonly children: ComponentChildren }) {
+  const [actions, setActions] = useState<readonly OpenAction[]>([])
+  return (
+    <DialogContext.Provider value={(action) => setActions((all) => [...all, action])}>
+      {children}
+      {actions.map((action) => (
+        <ClientContext.Provider key={action} value={action.client}>
+          <MayContext.Provider value={action.may}>
+            <Dialog action={action} remove={() => setActions((all) => all.filter((each) => each !== action))} />
+          </MayContext.Provider>
+        </ClientContext.Provider>
+      ))}
+    </DialogContext.Provider>
+  )
+}
 
-export function ActionDialog({ action, close }: { readonly action: ActionProps; readonly close: () => void }) {
-  const { label, question, fields, isDangerous = false, run } = action
+/** For the failure of a later step of an action. `done` says what the earlier steps have changed. */
+export function failAfter(done: string): (error: MeshError) => never {
+  return ({ code, message, outcome }) => {
+    throw new MeshError(code, `${done}, but ${message}`, { outcome: outcome === 'unknown' ? outcome : 'applied' })
+  }
+}
+
+interface Step {
+  readonly type: 'asking' | 'running' | 'ended'
+  readonly result?: ComponentChildren
+  readonly error?: Error
+}
+
+async function outcomeOf({ run }: ActionProps, values: FormData): Promise<Step> {
+  try {
+    return { type: 'ended', result: await run(values) }
+  } catch (error) {
+    if (!(error instanceof MeshError) || error.outcome === 'not-applied')
+      return { type: 'asking', error: error as Error }
+    const verdict = error.outcome === 'unknown' ? 'This may have happened' : 'This has happened in part'
+    return { type: 'ended', error: new Error(`${verdict}, so check before you repeat it: ${error.message}`) }
+  }
+}
+
+function Dialog({ action, remove }: { readonly action: ActionProps; readonly remove: () => void }) {
+  const { label, question, fields, isDangerous = false } = action
   const dialog = useRef<HTMLDialogElement>(null)
   const cancel = useRef<HTMLButtonElement>(null)
-  const [state, setState] = useState<State>('asking')
-  const [error, setError] = useState<Error | undefined>(undefined)
+  /** The URL of the page that the dialog may cover. */
+  const page = useRef(location.hash)
+  const [{ type, result, error }, setStep] = useState<Step>({ type: 'asking' })
+  const staleness = useStaleness()
   // The dialog opens in a layout effect, which runs early enough for it to get the first key press after the click.
   useLayoutEffect(() => {
     dialog.current!.showModal()
     // Focus Cancel, so that Enter alone changes nothing. A field keeps the focus only while the form is invalid.
     if (dialog.current!.querySelector(':invalid') === null) cancel.current!.focus()
-  }, [])
-  useLayoutEffect(() => {
-    // The result may have a link to another page, which the dialog must not cover.
-    const onClick = ({ target }: Event) => (target as Element).closest('a') && dialog.current!.close()
-    dialog.current!.addEventListener('click', onClick)
+    const onNavigation = () => location.hash !== page.current && dialog.current!.close()
+    addEventListener('hashchange', onNavigation)
+    return () => removeEventListener('hashchange', onNavigation)
   }, [])
   const start = async (form: HTMLFormElement) => {
-    setState('running')
-    setError(undefined)
-    try {
-      setState({ done: await run(new FormData(form)) })
-    } catch (failure) {
-      setError(failure as Error)
-      setState('asking')
-    }
+    setStep({ type: 'running' })
+    setStep(await outcomeOf(action, new FormData(form)))
+    refreshPage()
+    page.current = location.hash
+    // A dialog that was closed meanwhile returns with the outcome.
+    if (!dialog.current!.open) dialog.current!.showModal()
     // Password fields are cleared as soon as the action has ended.
     const passwords = [...form.querySelectorAll<HTMLInputElement>('input[type=password]')]
     for (const input of passwords) input.value = ''
     passwords[0]?.focus()
   }
-  const isDone = typeof state === 'object'
   return (
-    <dialog ref={dialog} aria-label={label} onClose={close}>
+    <dialog ref={dialog} aria-label={label} onClose={() => type !== 'running' && !dialog.current?.open && remove()}>
       <form
         onSubmit={(event) => {
           event.preventDefault()
@@ -74,18 +125,19 @@ export function ActionDialog({ action, close }: { readonly action: ActionProps; 
         }}
       >
         <h2>{label}</h2>
-        <p role="status">{isDone ? state.done : question}</p>
-        {!isDone && fields}
+        <p role="status">{result ?? question}</p>
+        {type !== 'ended' && fields}
         <footer>
+          {type !== 'ended' && <StaleNotice staleness={staleness} />}
           <Failure error={error} />
           <p class="buttons">
-            {!isDone && (
-              <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={state === 'running'}>
-                {state === 'running' ? 'Working…' : label}
+            {type !== 'ended' && (
+              <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={type === 'running'}>
+                {type === 'running' ? 'Working…' : label}
               </button>
             )}
             <button type="button" ref={cancel} onClick={() => dialog.current!.close()}>
-              {state === 'asking' ? 'Cancel' : 'Close'}
+              {type === 'asking' ? 'Cancel' : 'Close'}
             </button>
           </p>
         </footer>

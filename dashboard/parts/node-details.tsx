@@ -2,7 +2,7 @@
 
 import type { ClusterMember } from '../../client/browser.ts'
 import { bytes, count } from '../format.ts'
-import type { NodeStatus } from '../status.ts'
+import { dashboardOf, type NodeStatus } from '../status.ts'
 import { Detail } from './details.tsx'
 import { Time } from './time.tsx'
 
@@ -76,7 +76,7 @@ function MemberRow({ member, status }: { readonly member: ClusterMember; readonl
         ) : id === status.node ? (
           url
         ) : (
-          <a href={url.replace(/^ws/, 'http')} title="Open the dashboard of this node">
+          <a href={dashboardOf(url)} title="Open the dashboard of this node">
             {url}
           </a>
         )}

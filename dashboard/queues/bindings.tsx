@@ -11,19 +11,17 @@ import { useClient } from '../session.ts'
 
 const columns: readonly Column[] = [{ label: 'From' }, { label: 'Pattern or key' }, { label: '', isNumber: true }]
 
-export function Bindings({ queue: stats, refresh }: { readonly queue: QueueStats; readonly refresh: () => void }) {
+export function Bindings({ queue: stats }: { readonly queue: QueueStats }) {
   const { queue: name, bindings, boundTo = [] } = stats
   const queue = useClient().queue(name)
   const may = useMay()
   const bind = async (values: FormData) => {
     const pattern = String(values.get('pattern'))
     await queue.bind(pattern)
-    refresh()
     return `${name} is bound to ${pattern}.`
   }
   const unbind = async (pattern: string) => {
     await queue.unbind(pattern)
-    refresh()
     return 'The binding is removed.'
   }
   return (
@@ -59,7 +57,7 @@ export function Bindings({ queue: stats, refresh }: { readonly queue: QueueStats
               <BindingCondition binding={source} />
             </td>
             <td class="number">
-              <Unbind binding={{ ...source, queue: name }} refresh={refresh} />
+              <Unbind binding={{ ...source, queue: name }} />
             </td>
           </tr>
         ))}
@@ -74,7 +72,7 @@ export function Bindings({ queue: stats, refresh }: { readonly queue: QueueStats
               run={bind}
             />
           )}
-          <Bind queue={name} refresh={refresh} />
+          <Bind queue={name} />
         </p>
       )}
     </>

@@ -1,7 +1,7 @@
 /** The action that declares a queue. */
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { unlessNotFound } from '../not-found.ts'
-import { Action } from '../parts/action.tsx'
+import { Action, failAfter } from '../parts/action.tsx'
 import { MoreFields, TextField, textIn } from '../parts/fields.tsx'
 import { fullNameIn, NameFields, useVirtualHosts } from '../parts/virtual-host.tsx'
 import { useMay } from '../permissions.ts'
@@ -25,7 +25,7 @@ export function DeclareQueue() {
     if (await unlessNotFound(queue.stats({ consistent: true })))
       throw new Error(`The queue ${queue.name} exists already.`)
     await queue.declare(settingsIn(values))
-    if (pattern !== undefined) await queue.bind(pattern)
+    if (pattern !== undefined) await queue.bind(pattern).catch(failAfter(`the queue ${queue.name} is declared`))
     location.hash = linkTo('queues', queue.name)
     return `The queue ${queue.name} is declared.`
   }

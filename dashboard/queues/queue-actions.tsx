@@ -15,10 +15,9 @@ import { useClient } from '../session.ts'
 interface QueueActionsProps {
   readonly queue: QueueStats
   readonly isProtected: boolean
-  readonly refresh: () => void
 }
 
-export function QueueActions({ queue: stats, isProtected, refresh }: QueueActionsProps) {
+export function QueueActions({ queue: stats, isProtected }: QueueActionsProps) {
   const { queue: name, ready, delayed, unsettled, blocked = 0, consumers } = stats
   // If a stream group has a TTL, Move leaves its unread messages in the stream, since fetching starts their TTL.
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
@@ -30,23 +29,19 @@ export function QueueActions({ queue: stats, isProtected, refresh }: QueueAction
   const queue = useClient().queue(name)
   const resume = async () => {
     await queue.resume()
-    refresh()
     return 'The queue is resumed.'
   }
   const pause = async () => {
     await queue.pause()
-    refresh()
     return 'The queue is paused.'
   }
   const move = async (values: FormData) => {
     const to = String(values.get('to'))
     const moved = await queue.move({ to, unread: unreadOf(stats) > staying })
-    refresh()
     return `${counted(moved, 'message')} moved to ${to}.`
   }
   const purge = async () => {
     const purged = await queue.purge()
-    refresh()
     return `${counted(purged.ready + purged.delayed + (purged.blocked ?? 0), 'message')} deleted.`
   }
   const remove = async () => {

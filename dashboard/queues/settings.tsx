@@ -92,10 +92,9 @@ export function deadLetterText(to: NonNullable<QueueOptions['deadLetter']>): str
 
 interface SettingsProps {
   readonly queue: QueueFigures
-  readonly refresh: () => void
 }
 
-export function SettingsTable({ queue, refresh }: SettingsProps) {
+export function SettingsTable({ queue }: SettingsProps) {
   const may = useMay()
   const columns = [{ label: 'Setting' }, { label: 'Value' }, { label: 'Set by' }, { label: 'Option', isMinor: true }]
   return (
@@ -118,7 +117,7 @@ export function SettingsTable({ queue, refresh }: SettingsProps) {
       </Table>
       {may('manage') && (
         <p class="buttons">
-          <OverrideSettings queue={queue} refresh={refresh} />
+          <OverrideSettings queue={queue} />
         </p>
       )}
     </>
@@ -136,7 +135,7 @@ function isOverridden({ overridden }: QueueFigures, name: string): boolean {
   return overridden?.includes(name) ?? false
 }
 
-function OverrideSettings({ queue, refresh }: SettingsProps) {
+function OverrideSettings({ queue }: SettingsProps) {
   const { admin } = useClient()
   const before = Object.fromEntries(
     entries.flatMap(([name, { field }]) => {
@@ -151,7 +150,6 @@ function OverrideSettings({ queue, refresh }: SettingsProps) {
     const changed = entries.filter(([name]) => after[name] !== before[name])
     if (changed.length === 0) return 'Nothing has changed.'
     await admin.setQueues(queue.queue, Object.fromEntries(changed.map(([name]) => [name, after[name] ?? null])))
-    refresh()
     return 'The settings are changed.'
   }
   return (

@@ -34,7 +34,7 @@ export const missedLabels: Readonly<Record<MissedPolicy, string>> = {
   none: 'Skip them',
 }
 
-export function AddSchedule({ refresh }: { readonly refresh: () => void }) {
+export function AddSchedule() {
   const client = useClient()
   const may = useMay()
   const add = async (values: FormData) => {
@@ -51,7 +51,6 @@ export function AddSchedule({ refresh }: { readonly refresh: () => void }) {
     // `client.schedule` would silently replace an existing schedule with this id.
     if ((await client.getSchedule(id)) !== undefined) throw new Error(`The schedule ${id} exists already.`)
     await client.schedule(id, rule, message)
-    refresh()
     return `The schedule ${id} is added.`
   }
   if (!may('publish') && !may('write')) return null
@@ -100,18 +99,16 @@ function RuleFields() {
   )
 }
 
-export function ScheduleActions({ schedule, refresh }: { readonly schedule: Schedule; readonly refresh: () => void }) {
+export function ScheduleActions({ schedule }: { readonly schedule: Schedule }) {
   const { id, paused, problem } = schedule
   const client = useClient()
   const may = useMay()
   const run = async () => {
     const ack = await client.runSchedule(id)
-    refresh()
     return published(ack)
   }
   const toggle = async () => {
     await (paused ? client.resumeSchedule(id) : client.pauseSchedule(id))
-    refresh()
     return `The schedule ${id} is ${paused ? 'resumed' : 'paused'}.`
   }
   const aboutResuming =
@@ -121,7 +118,6 @@ export function ScheduleActions({ schedule, refresh }: { readonly schedule: Sche
   const remove = async () => {
     await client.unschedule(id)
     if (location.hash === linkTo('schedules', id)) location.hash = linkTo('schedules')
-    refresh()
     return `The schedule ${id} is removed.`
   }
   if (!may('publish') && !may('write') && !may('manage')) return null

@@ -1,5 +1,5 @@
 /** Follows the new records of a stream, and shows the latest ones that match the route's filter. */
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import type { StreamMessage } from '../../client/browser.ts'
 import { counted } from '../format.ts'
 import { sizeOf } from '../messages/matches.ts'
@@ -27,13 +27,11 @@ interface Tail {
 /** Shows a stream's newest records as they arrive. Give the component a new Preact `key` when the route changes. */
 export function LiveTail({ route, partition }: { readonly route: Route; readonly partition: number | undefined }) {
   const client = useClient()
-  const [stop] = useState(() => new AbortController())
-  useEffect(() => () => stop.abort(), [])
   const latest = useRef<Tail | undefined>(undefined)
   const [paused, setPaused] = useState<Tail>()
-  const { value, error } = usePoll(async () => {
+  const { value, error } = usePoll(async (signal) => {
     if (paused) return latest.current
-    const records = await Records.open(client, route.name!, stop.signal)
+    const records = await Records.open(client, route.name!, signal)
     latest.current = await advance(latest.current, records, partition, filterOf(route.params))
     return latest.current
   }, SECOND / 2)

@@ -1,5 +1,5 @@
 /** The messages of a stream or of one partition, a page at a time, from the newest to the oldest. */
-import { useEffect, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import type { StreamMessage, StreamStats } from '../../client/browser.ts'
 import { taskOf } from '../../wire/frameworks/task.ts'
 import { endsOf } from '../../wire/model/stream.ts'
@@ -10,9 +10,10 @@ import { TaskOr } from '../messages/task.tsx'
 import { Detail } from '../parts/details.tsx'
 import { type Column, PageLink, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { ONCE, usePoll } from '../poll.ts'
 import { linkTo, type Params, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
-import { offsetsText, type RecordPage, readPage } from './record-page.ts'
+import { offsetsText, readPage } from './record-page.ts'
 
 const columns: readonly Column[] = [{ label: 'Key' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
 
@@ -27,18 +28,13 @@ interface StreamMessagesProps {
 export function StreamMessages({ route: { page: path, name, params }, stream, partition }: StreamMessagesProps) {
   const client = useClient()
   // A page is read once, so that its rows stay in place. The previous page is shown until the next one has arrived.
-  const [loaded, setLoaded] = useState<{ key: string; page?: RecordPage; error?: Error }>()
   const [reloads, setReloads] = useState(0)
   const key = `${params} ${reloads}`
-  useEffect(() => {
-    const stop = new AbortController()
-    readPage(client, stream.stream, partition, params, stop.signal).then(
-      (page) => stop.signal.aborted || setLoaded({ key, page }),
-      (error: Error) => stop.signal.aborted || setLoaded({ key, error }),
-    )
-    return () => stop.abort()
-  }, [key])
-  const { page, error } = loaded ?? {}
+  const read = async (signal: AbortSignal) => ({
+    key,
+    ...(await readPage(client, stream.stream, partition, params, signal)),
+  })
+  const { value: page, error } = usePoll(read, ONCE, key)
   const shown = [...stream.partitions.entries()].filter(([each]) => each === (partition ?? each))
   const hasOlder = page && shown.some(([each, { first }]) => first < (page.starts[each] ?? 0))
   const hasNewer = page && shown.some(([each, stats]) => endsOf(stats).readableEnd > (page.ends[each] ?? 0))
@@ -46,9 +42,9 @@ export function StreamMessages({ route: { page: path, name, params }, stream, pa
   const to = (place: Params): string =>
     linkTo(path, name, { partition: partition?.toString(), offset: params.get('offset') ?? 0, ...place })
   return (
-    <div class="messages of-stream" aria-busy={loaded?.key !== key}>
+    <div class="messages of-stream" aria-busy={page?.key !== key && error === undefined}>
       <Failure error={error} />
-      {loaded === undefined && <Nothing>Reading the partitions…</Nothing>}
+      {page === undefined && error === undefined && <Nothing>Reading the partitions…</Nothing>}
       {page?.messages.length === 0 && (
         <Nothing>{`There are no ${isNewest ? '' : params.has('before') ? 'older ' : 'later '}messages.`}</Nothing>
       )}

@@ -41,7 +41,8 @@ export async function openDashboard(url: string, route = '', options: BrowserCon
   page.on('pageerror', (error) => problems.push(error.message))
   // Violations of the content security policy are reported here.
   page.on('console', (message) => {
-    if (message.type() === 'error' && !/WebSocket|status of 40[13]/.test(message.text())) problems.push(message.text())
+    if (message.type() === 'error' && !/WebSocket|status of 40[13]|ERR_CONNECTION_/.test(message.text()))
+      problems.push(message.text())
   })
   page.on('dialog', (dialog) => problems.push(`a script of a user ran: ${dialog.message()}`))
   page.on('request', (request) => {

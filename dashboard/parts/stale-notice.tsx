@@ -1,0 +1,30 @@
+/** The notice that a page is out of date, with links to the same page at the other nodes. */
+import { clock } from '../format.ts'
+import type { Staleness } from '../poll.ts'
+import { dashboardOf, type NodeStatus } from '../status.ts'
+
+interface StaleNoticeProps {
+  readonly staleness: Staleness | undefined
+  /** The last status that the node has given. */
+  readonly status?: NodeStatus | undefined
+}
+
+export function StaleNotice({ staleness, status }: StaleNoticeProps) {
+  if (staleness === undefined) return null
+  const { since, cause } = staleness
+  const isSilent = ['Connection', 'Timeout', 'Aborted'].includes(cause.code)
+  const others = status?.members.filter(({ id, url }) => id !== status.node && url !== undefined) ?? []
+  return (
+    <p class="notice bad stale-notice" aria-live="assertive">
+      <strong>This page is out of date{since && ` since ${clock(since)}`}:</strong>{' '}
+      {isSilent ? 'its node does not answer' : cause.message}. It keeps trying.
+      {others.length > 0 && ' Open it at another node:'}
+      {/* A new tab leaves this one to report the outcome of a running action. */}
+      {others.map(({ id, url }) => (
+        <a key={id} href={`${dashboardOf(url!)}/${location.hash}`} target="_blank" rel="noreferrer">
+          {id}
+        </a>
+      ))}
+    </p>
+  )
+}
