@@ -6,7 +6,7 @@ export { CLAIM_PREFIX, type Claim, claimNameOf, isOwnClaim, parseClaim } from '.
 export { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX, NODES_MAX } from './base/constants.ts'
 export { IndexSet } from './base/index-set.ts'
 export { MESSAGE_OVERHEAD_BYTES } from './base/message-usage.ts'
-export { normalizeRanges, type Range } from './base/ranges.ts'
+export { holdsRange, normalizeRanges, type Range, type Ranges } from './base/ranges.ts'
 export {
   DECODED_SIZE_BYTES,
   decodedBytesOf,

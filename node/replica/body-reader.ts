@@ -114,6 +114,12 @@ export class BodyReader {
     return (await this.#source.readEntries(from, bytesMax)).filter(({ index }) => index <= last)
   }
 
+  /** Like `read`, but returns at most one entry, and takes it from memory if it is there. */
+  async readOne(from: number): Promise<Entry[]> {
+    const entry = this.get(from)
+    return entry === undefined ? await this.read(from, 1) : [entry]
+  }
+
   #next(): void {
     for (const index of this.#waiting.keys()) {
       if (this.#reading.size >= READS_MAX) return

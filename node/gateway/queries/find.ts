@@ -39,8 +39,8 @@ export interface SentFrame {
 /**
  * Answers the query `find`, which looks for a message by its id in all queues. The publisher's frame may be in the log
  * more than once, since it is sent again after a lost peer connection. Only one of these frames takes effect, and the
- * queues refer to that one. So the search ends once a queue has the message, unless there are streams: each backfill of
- * a stream group puts the message into the log again.
+ * queues refer to that one. So the search ends once a queue has the message, unless the message may have been
+ * backfilled: each backfill of a stream group puts the message into the log again.
  *
  * For a user with limited permissions, `isVisible` says which queues' copies of the message the user may see. Such a
  * user learns the message's topic only if a copy is visible.
@@ -52,7 +52,8 @@ export async function findMessage(
   clock: Clock,
   isVisible?: (copy: MessageCopy) => boolean,
 ): Promise<FoundMessage> {
-  const { session, sequence, from = entryIndexOf(session), to = machine.appliedIndex } = sought
+  const span = machine.sessions.spanOf(sought)
+  const { session, sequence, from = span.from, to = span.isBackfilled ? machine.appliedIndex : span.to } = sought
   const reader = new MessageReader()
   let published: FoundMessage['published']
   let isKnown = wasApplied(machine, session, sequence)
@@ -100,10 +101,10 @@ export async function findMessage(
     return answer({ copies: await copiesAt(positions), ...(isKnown !== undefined && { isKnown }) })
   }
   const finish = ({ index }: Entry, copies: readonly FoundCopy[]) =>
-    machine.streams.count === 0 ? answer({ copies }) : withBackfills([index], entryIndexOf(session))
+    span.isBackfilled ? withBackfills([index], span.from) : answer({ copies })
   if (isKnown === false) return answer({ copies: [], isKnown })
   if (sought.entries !== undefined) return await withBackfills(sought.entries, from)
-  const near = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : []
+  const near = sought.from === undefined ? await bisect(bodies, { session, sequence, ...span }) : []
   const likely = near.find((sent) => has(sent, sequence))?.entry
   const found = likely === undefined ? [] : await copiesIn(likely)
   if (found.length > 0) return await finish(likely!, found)

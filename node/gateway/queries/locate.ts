@@ -2,20 +2,30 @@
  * Answers the query `locate`, which finds messages in one queue by their ids. Like `find`, it first looks up each
  * message's position in the log, and then searches the queue for that position.
  *
- * A resent frame may be in the log more than once, and the queue refers only to the copy that took effect. A binary
- * search usually finds that copy. Otherwise the log entries that the queue refers to are scanned, which may take
- * several queries. The search for a message ends at a frame in which the publisher reports that it has seen the
+ * The state's index of publishes usually names the one entry that has a message. For an old message it gives a span of
+ * the log. A resent frame may be in that span more than once, and the queue refers only to the copy that took effect. A
+ * binary search usually finds that copy. Otherwise the span's entries that the queue refers to are scanned, which may
+ * take several queries. The search for a message ends at a frame in which the publisher reports that it has seen the
  * message's outcome.
  *
  * Each backfill of a stream group writes a message to the log again, and a queue may have a copy from each backfill. So
- * if there are streams, the scan continues through all entries that may have backfill frames.
+ * if a message may have been backfilled, the scan continues through all entries that may have backfill frames.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { QueryRequest } from '../../../wire/frames/queries.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessagePage, MessageRef } from '../../../wire/model/queued-message.ts'
 import { nextTurn, runInSlices } from '../../base/time-slice.ts'
-import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy } from '../../machine/index.ts'
+import {
+  type DeadLetterFilter,
+  holdsRange,
+  type Machine,
+  messagePosition,
+  normalizeRanges,
+  type QueuedCopy,
+  type Range,
+  type Ranges,
+} from '../../machine/index.ts'
 import { bisect, framesOf, has, PROBES_MAX, type SentFrame, wasApplied } from './find.ts'
 import { matchesAll, readCopies, unreadOf } from './list.ts'
 import { cursorText, type MessageSource, readCursor, SEARCH_MS } from './message-source.ts'
@@ -116,7 +126,7 @@ async function locateInQueue(
   const published = candidates.filter((each) => !each.isBackfill && copies.some((copy) => isAt(copy, each)))
   const found = new Set(published.map(({ id }) => id))
   const left = ids.filter((id) => !found.has(id))
-  const backfilledIds = machine.streams.count === 0 ? [] : allOf(progress).filter((id) => !left.includes(id))
+  const backfilledIds = allOf(progress).filter((id) => !left.includes(id) && machine.sessions.spanOf(id).isBackfilled)
   if (left.length + backfilledIds.length === 0 || from > progress.to) return { messages }
   return { messages, next: textOf({ from, to: progress.to, skipped: 0, ids: left, backfilledIds }) }
 }
@@ -150,11 +160,12 @@ async function begin(
       throw new MeshError('LimitExceeded', message)
     }
   }
-  // For a short queue, skip the binary search of the log. Scanning the few entries that the queue refers to takes no
-  // more reads than that search may need.
+  // Skip the binary search of the log if the entries are known, or if the queue is short. Scanning the few entries that
+  // the queue refers to takes no more reads than that search may need.
+  const areKnown = [...ids.values()].map((id) => machine.sessions.spanOf(id)).every(({ from, to }) => from === to)
   const { ready = 0, delayed = 0, unsettled = 0, blocked = 0 } = machine.queues.get(name) ?? {}
   return {
-    from: ready + delayed + unsettled + blocked <= PROBES_MAX ? 1 : 0,
+    from: areKnown || ready + delayed + unsettled + blocked <= PROBES_MAX ? 1 : 0,
     to: machine.appliedIndex,
     skipped: 0,
     ids: [...ids.values()],
@@ -169,7 +180,7 @@ async function begin(
  */
 type Step = Pick<Progress, 'from' | 'ids'> & { readonly candidates: readonly Candidate[] }
 
-async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise<Step> {
+async function search({ machine, bodies }: MessageSource, { ids }: Progress): Promise<Step> {
   const candidates: Candidate[] = []
   /**
    * The frames from the last binary search. They are tried first for the next id, since messages that are sought
@@ -178,31 +189,34 @@ async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise
   let frames: readonly SentFrame[] = []
   for (const id of ids.toSorted((a, b) => a.session - b.session || a.sequence - b.sequence)) {
     const isIt = (sent: SentFrame) => sent.session === id.session && has(sent, id.sequence)
-    if (!frames.some(isIt)) frames = await bisect(bodies, { ...id, from: entryIndexOf(id.session), to })
+    if (!frames.some(isIt)) frames = await bisect(bodies, { ...id, ...machine.sessions.spanOf(id) })
     const sent = frames.find(isIt)
     if (sent !== undefined) candidates.push(candidateOf(id, sent))
   }
-  return { candidates, from: firstIndexOf(ids), ids }
+  return { candidates, from: 1, ids }
 }
 
 async function scan({ machine, bodies, clock }: MessageSource, name: string, progress: Progress): Promise<Step> {
   const all = allOf(progress)
   const onlyBackfilled = progress.ids.length === 0
+  const { ranges, end } = rangesToScan(machine, progress)
   let indexes: readonly number[] = []
-  /** Returns the index of the first entry at or after `index` that the queue refers to. */
+  /** Returns the index of the first entry to scan, at or after `index`, that the queue refers to. */
   const nextFrom = (index: number) => {
-    if (all.length > 0 && (indexes.at(-1) ?? 0) < index)
-      indexes = machine.queues.nextEntries(name, index, onlyBackfilled) ?? []
-    return indexes.find((each) => each >= index) ?? progress.to + 1
+    for (const [first, count] of ranges) {
+      if (first + count > index && (indexes.at(-1) ?? 0) < index)
+        indexes = machine.queues.nextEntries(name, Math.max(first, index), onlyBackfilled, first + count - 1) ?? []
+    }
+    return indexes.find((each) => each >= index) ?? Math.max(index, end + 1)
   }
   const endMs = clock.now() + SEARCH_MS
   const candidates: Candidate[] = []
   const sessions = new Set(all.map(({ session }) => session))
   let { ids } = progress
-  let from = nextFrom(Math.max(progress.from, firstIndexOf(all)))
+  let from = nextFrom(progress.from)
   const hasAll = () => ids.every((id) => candidates.some((each) => each.id === id && !each.isBackfill))
-  while (from <= progress.to && (onlyBackfilled || !hasAll())) {
-    const entries = await bodies.read(from)
+  while (from <= end) {
+    const entries = await (holdsRange(ranges, from + 1) ? bodies.read(from) : bodies.readOne(from))
     for (const sent of entries.flatMap((entry) => framesOf(entry, sessions))) {
       for (const id of sent.isBackfill ? all : ids) {
         if (id.session !== sent.session) continue
@@ -210,17 +224,26 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
         else if (sent.seen >= id.sequence && !sent.isBackfill) ids = ids.filter((each) => each !== id)
       }
     }
-    from = nextFrom((entries.at(-1)?.index ?? progress.to) + 1)
-    if (clock.now() >= endMs) break
+    from = nextFrom((entries.at(-1)?.index ?? end) + 1)
+    if (from > end || clock.now() >= endMs || (!onlyBackfilled && hasAll())) break
     // Yield to the event loop, since reads of cached entries do not.
     await nextTurn(clock)
   }
-  return { candidates, from, ids }
+  return { candidates, from, ids: from > end ? [] : ids }
 }
 
-/** Returns the first log index that can hold one of the messages. No message is older than its session. */
-function firstIndexOf(ids: readonly MessageId[]): number {
-  return Math.max(1, Math.min(...ids.map(({ session }) => entryIndexOf(session))))
+/**
+ * Returns the ranges of log indexes that may hold the messages, up to the index `end`. While publishers' frames are
+ * sought, that is the last entry that may have one. A later scan, which skips more entries, looks for backfills after it.
+ */
+function rangesToScan({ sessions }: Machine, progress: Progress): { readonly ranges: Ranges; readonly end: number } {
+  const { ids, to } = progress
+  const end = ids.length === 0 ? to : Math.min(to, Math.max(...ids.map((id) => sessions.spanOf(id).to)))
+  const ranges = allOf(progress).map((id): Range => {
+    const span = sessions.spanOf(id)
+    return [span.from, Math.max(0, (span.isBackfilled ? end : Math.min(end, span.to)) + 1 - span.from)]
+  })
+  return { ranges: normalizeRanges(ranges), end }
 }
 
 function candidateOf(id: MessageId, { entry, frame, first, isBackfill }: SentFrame): Candidate {

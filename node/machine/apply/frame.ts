@@ -27,6 +27,7 @@ export function applyFrame(context: ApplyContext, group: number, entry: EntryRea
     return
   }
   if (kind === FrameKind.backfill && context.state.rules.hasStreams) {
+    context.state.publishes.noteBackfill(logHeader.session(view, at))
     if (isOurs) applyBackfill(context, data, view, at)
     return
   }

@@ -183,6 +183,8 @@ function processFrame(
   const repeats = Math.min(expected - first, count)
   repeatOutcomes(context, session, to, first, repeats)
   const applied = apply(repeats)
+  if (session.lastSequence >= expected && context.state.rules.indexesPublishes)
+    context.state.publishes.add(session.id, expected, context.index)
   context.effects.push({ type: 'confirm', to, upTo: session.lastSequence })
   if (applied < count) context.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
 }

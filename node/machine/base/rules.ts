@@ -479,6 +479,8 @@ const firstVersions = {
   keepsFailedMessages: 10,
   /** A delayed exchange routes a message to queues when its delay ends. */
   routesAfterDelay: 10,
+  /** The state records in which log entries each session has published. */
+  indexesPublishes: 10,
   /** The schedules of a removed user wait for a new owner. A schedule records whether its last run was skipped. */
   keepsSchedules: 10,
   /** A trust rule can name the organization, the unit and the CA of a certificate. */

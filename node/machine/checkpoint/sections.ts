@@ -7,6 +7,7 @@ import { exchangeSections } from './exchanges.ts'
 import { Section } from './format/section.ts'
 import { machineSections } from './machine.ts'
 import { policySections } from './policies.ts'
+import { publishIndexSections } from './publish-index.ts'
 import { consumerSections } from './queues/consumers.ts'
 import { dedupSections } from './queues/dedup-ids.ts'
 import { jobIdSections } from './queues/job-ids.ts'
@@ -29,6 +30,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...machineSections,
   ...userSections,
   ...sessionSections,
+  ...publishIndexSections,
   ...queueSections,
   ...downtimeSections,
   ...consumerSections,

@@ -25,6 +25,7 @@ import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyWatcher } from '../../../wire/redis/results.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import { MemoryAlarm } from '../base/memory-alarm.ts'
+import { PublishIndex } from '../base/publish-index.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timers } from '../base/timers.ts'
 import { Flows } from '../flows/table.ts'
@@ -152,6 +153,7 @@ export class State {
   readonly terms: TermSpan[] = []
   readonly boots = new Map<string, BootState>()
   readonly sessions = new Map<number, Session>()
+  readonly publishes = new PublishIndex(this.sessions)
   readonly queues = new Map<string, Queue>()
   readonly consumers = new Map<number, Consumer>()
   /**

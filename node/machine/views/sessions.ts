@@ -3,11 +3,14 @@
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { Permissions } from '../../../wire/model/permissions/types.ts'
 import type { Identity } from '../../../wire/model/trust.ts'
+import type { PublishSpan } from '../base/publish-index.ts'
+import { entryIndexOf } from '../entry/entry.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
 import { allListeners, detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
+import type { JobId } from '../state/results.ts'
 import { currentAttachment } from '../state/state.ts'
 import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { View } from './view.ts'
@@ -17,6 +20,13 @@ export class SessionsView extends View {
   readonly listeners = this.query(listenersOf)
   readonly detachedListeners = this.query(detachedListenersOf)
   readonly allListeners = this.query(allListeners)
+
+  /** Where in the log a message was published. For a message that is not indexed, that is anywhere after its session began. */
+  spanOf({ session, sequence }: JobId): PublishSpan {
+    const { publishes, appliedIndex, streams } = this.state
+    const indexed = publishes.find(session, sequence)
+    return indexed ?? { from: entryIndexOf(session), to: appliedIndex, isBackfilled: streams.size > 0 }
+  }
 
   get(id: number): SessionInfo | undefined {
     const session = this.state.sessions.get(id)

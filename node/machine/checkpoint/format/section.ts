@@ -24,6 +24,8 @@ export const Section = {
   attachments: 5,
   outcomes: 6,
   listeners: 7,
+  /** Since machine version 10. */
+  publishIndex: 209,
   queues: 8,
   bindings: 9,
   streams: 74,

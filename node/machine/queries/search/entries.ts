@@ -12,11 +12,17 @@ export function searchOfEntry(index: number): EntrySearch {
 }
 
 /**
- * Returns the next few log indexes, from `first` on, whose entries hold messages of the queue. With `onlyBackfilled`,
- * only messages with an explicit order key count, since every backfilled message has one.
+ * Returns the next few log indexes, from `first` to `last`, whose entries hold messages of the queue. With
+ * `onlyBackfilled`, only messages with an explicit order key count, since every backfilled message has one.
  */
-export function nextEntriesOf(state: State, queue: Queue, first: number, onlyBackfilled: boolean): number[] {
-  return nextEntries([queue], holdersOf(state, queue), first, onlyBackfilled)
+export function nextEntriesOf(
+  state: State,
+  queue: Queue,
+  first: number,
+  onlyBackfilled: boolean,
+  last?: number,
+): number[] {
+  return nextEntries([queue], holdersOf(state, queue), first, onlyBackfilled, last)
 }
 
 /** Returns the next log indexes, from `first` on, whose entries may hold backfilled messages of any queue. */
@@ -24,7 +30,13 @@ export function nextBackfilledEntries(state: State, first: number): number[] {
   return nextEntries(state.queues.values(), holdersOf(state), first, true)
 }
 
-function nextEntries(queues: Iterable<Queue>, holders: Iterable<Consumer>, first: number, needsOrderKey: boolean) {
+function nextEntries(
+  queues: Iterable<Queue>,
+  holders: Iterable<Consumer>,
+  first: number,
+  needsOrderKey: boolean,
+  last = Number.POSITIVE_INFINITY,
+) {
   const indexes: number[] = []
   let previous = 0
   const add = (index: number) => {
@@ -40,7 +52,7 @@ function nextEntries(queues: Iterable<Queue>, holders: Iterable<Consumer>, first
     previous = index
     return false
   }
-  const search = { first, last: Number.POSITIVE_INFINITY, needsOrderKey, accepts }
+  const search = { first, last, needsOrderKey, accepts }
   for (const { backlog } of queues) if (backlog.length > 0) backlog.search(search, () => {})
   searchDeliveries(holders, search, () => {})
   return indexes
