@@ -6,8 +6,8 @@
  *   another client, and each can exceed the budget by the message that is being sent.
  * - Output that cannot wait, such as broadcasts, calls `pushed`. While the budget is full and such output takes more
  *   than half of it, the listener with the most is disconnected. A payload that listeners share counts once.
- * - The reply to a read has a size only when it is built. If its client can ask again, it is then treated like a
- *   broadcast, and further large reads wait for `untilRoom`.
+ * - A reply to a Redis command has a size only when it is built. It is then treated like a broadcast, and further large
+ *   replies wait for `untilRoom`.
  */
 import type { Clock } from '../../raft/index.ts'
 import { pause } from './clock.ts'
@@ -20,10 +20,12 @@ const BYTES_MIN = 128 * 1024 * 1024
 const UNCOUNTED_BYTES_MAX = 64 * 1024
 /**
  * A listener has this long to read a burst, milliseconds. It gets no time while the listeners hold more than
- * `BURST_FACTOR` times the budget, plus the first message of each.
+ * `BURST_FACTOR` times the budget, plus the first message of each, and the largest reply.
  */
 const BURST_MS = 1_000
 const BURST_FACTOR = 2
+/** A client's time for its replies begins anew whenever it has read this much. */
+const PROGRESS_BYTES = 1024 * 1024
 /** The interval at which a read that waits looks for room, milliseconds. */
 const ROOM_CHECK_MS = 50
 /** Each listener counts this much of a shared payload as its own. Less is copied, and a reference takes memory too. */
@@ -35,8 +37,11 @@ type Drop = (reason: string) => void
 /** A client with unsent output that cannot wait. `sinceMs` and `firstBytes` describe the first such output. */
 interface Listener {
   readonly drop: Drop
-  readonly sinceMs: number
+  readonly isReply: boolean
   readonly firstBytes: number
+  sinceMs: number
+  /** What the client has read since `sinceMs`. */
+  readBytes: number
 }
 
 /** Output that cannot wait. It is sent when the client has read `end` bytes. */
@@ -68,27 +73,26 @@ export class SendBudget extends MemoryBudget {
     return this.isFull ? Math.min(usualBytesMax, UNCOUNTED_BYTES_MAX) : usualBytesMax
   }
 
-  pushed(share: SendShare, bytes: number, drop: Drop): void {
-    if (!this.#listeners.has(share)) this.#listeners.set(share, { drop, sinceMs: this.#clock.now(), firstBytes: bytes })
+  pushed(share: SendShare, firstBytes: number, drop: Drop, isReply: boolean): void {
+    if (!this.#listeners.has(share))
+      this.#listeners.set(share, { drop, isReply, firstBytes, sinceMs: this.#clock.now(), readBytes: 0 })
     if (!this.isFull || this.#isCheckScheduled) return
     this.#isCheckScheduled = true
     // Sockets are written in the next turn. After that, only the bytes that the kernel has not taken still count.
     this.#clock.defer(() => this.#clock.defer(() => this.#dropListeners()))
   }
 
-  /**
-   * Returns a promise while the budget is full of output for which clients can be disconnected. So the wait ends within
-   * about `BURST_MS`, whatever those clients do.
-   */
+  /** Returns a promise while the budget `isCrowded`. The wait ends, since those clients read or are disconnected. */
   untilRoom(): Promise<void> | undefined {
-    return this.#isCrowded ? this.#makeRoom() : undefined
+    return this.isCrowded ? this.#makeRoom() : undefined
   }
 
   async #makeRoom(): Promise<void> {
-    for (; this.#isCrowded; this.#dropListeners()) await pause(this.#clock, ROOM_CHECK_MS)
+    for (; this.isCrowded; this.#dropListeners()) await pause(this.#clock, ROOM_CHECK_MS)
   }
 
-  get #isCrowded(): boolean {
+  /** Whether the budget is full of output for which clients can be disconnected. */
+  get isCrowded(): boolean {
     return this.isFull && this.#ownBytes + this.#sharedBytes > this.bytesMax / 2
   }
 
@@ -96,6 +100,15 @@ export class SendBudget extends MemoryBudget {
     let bytes = 0
     for (const share of this.#listeners.keys()) bytes += share.ownPushedBytes
     return bytes
+  }
+
+  progressed(share: SendShare, bytes: number): void {
+    const listener = this.#listeners.get(share)
+    if (!listener?.isReply) return
+    listener.readBytes += bytes
+    if (listener.readBytes < PROGRESS_BYTES) return
+    listener.readBytes = 0
+    listener.sinceMs = this.#clock.now()
   }
 
   drained(share: SendShare): void {
@@ -114,20 +127,36 @@ export class SendBudget extends MemoryBudget {
 
   #dropListeners(): void {
     this.#isCheckScheduled = false
-    const listeners = [...this.#listeners]
     let own = this.#ownBytes
-    if (own + this.#sharedBytes <= this.bytesMax / 2) return
-    let burstBytesMax = listeners.reduce((sum, [, { firstBytes }]) => sum + firstBytes, BURST_FACTOR * this.bytesMax)
-    for (const [share, { drop, sinceMs, firstBytes }] of listeners.sort(([a], [b]) => b.pushedBytes - a.pushedBytes)) {
-      const held = own + this.#sharedBytes
-      if (!this.isFull || held <= this.bytesMax / 2) return
-      if (this.#clock.now() - sinceMs < BURST_MS && held <= burstBytesMax) return
+    const holdMoreThan = (bytes: number) => this.isFull && own + this.#sharedBytes > bytes
+    if (!holdMoreThan(this.bytesMax / 2)) return
+    const drop = (share: SendShare, listener: Listener) => {
       const { pushedBytes } = share
       own -= share.ownPushedBytes
-      burstBytesMax -= firstBytes
       this.dropped++
       share.set(0)
-      drop(`the node's send buffers are full, and this client has left ${pushedBytes} bytes unread`)
+      listener.drop(`the node's send buffers are full, and this client has left ${pushedBytes} bytes unread`)
+    }
+    const nowMs = this.#clock.now()
+    const ageOf = ({ sinceMs }: Listener) => Math.min(nowMs - sinceMs, BURST_MS)
+    // First those whose time is over, as far as they alone take more than half of the budget.
+    let allowed = this.bytesMax / 2
+    for (const [share, listener] of [...this.#listeners].sort(([a], [b]) => b.pushedBytes - a.pushedBytes)) {
+      if (!holdMoreThan(allowed)) break
+      if (ageOf(listener) < BURST_MS) allowed += share.pushedBytes
+      else drop(share, listener)
+    }
+    // Then any, if the burst is too large. Weighing by age spares a client that has had no time to read yet.
+    let [messages, reply] = [0, 0]
+    for (const [share, { isReply, firstBytes }] of this.#listeners) {
+      if (isReply) reply = Math.max(reply, share.pushedBytes)
+      else messages += firstBytes
+    }
+    const weightOf = ([share, listener]: [SendShare, Listener]) => share.pushedBytes * (1 + ageOf(listener))
+    for (const [share, listener] of [...this.#listeners].sort((a, b) => weightOf(b) - weightOf(a))) {
+      if (!holdMoreThan(BURST_FACTOR * this.bytesMax + messages + reply)) break
+      if (!listener.isReply) messages -= listener.firstBytes
+      drop(share, listener)
     }
   }
 }
@@ -154,7 +183,10 @@ export class SendShare {
 
   /** The unsent bytes of output that cannot wait. */
   get pushedBytes(): number {
-    return Math.min(this.#bytes, this.#pushedBytes)
+    const first = this.#pushes[0]
+    const isBegun = first !== undefined && first.payload === undefined
+    const read = isBegun ? Math.max(0, this.#readBytes - (first.end - first.bytes)) : 0
+    return Math.min(this.#bytes, this.#pushedBytes - read)
   }
 
   get ownPushedBytes(): number {
@@ -175,6 +207,18 @@ export class SendShare {
    */
   pushed(bytes: number, drop: Drop, payload?: Uint8Array): void {
     if (this.#bytes === 0) return
+    this.#addPush(bytes, payload)
+    this.budget.pushed(this, bytes, drop, false)
+  }
+
+  /** Says that the rest of the share is replies, for which the client can be disconnected too. */
+  replied(drop: Drop): void {
+    if (this.#bytes === 0) return
+    this.#addPush(this.#bytes - this.pushedBytes)
+    this.budget.pushed(this, 0, drop, true)
+  }
+
+  #addPush(bytes: number, payload?: Uint8Array): void {
     const [end, last, shared] = [this.#readBytes + this.#bytes, this.#pushes.at(-1), sharedBytesOf(payload)]
     this.#pushedBytes += bytes
     if (shared === 0 && last?.end === end - bytes && last.payload === undefined) {
@@ -186,12 +230,12 @@ export class SendShare {
       this.#count()
       this.budget.refer(payload!, 1)
     }
-    this.budget.pushed(this, bytes, drop)
   }
 
   #read(bytes: number): void {
     this.#readBytes += bytes
     if (this.#pushes.length === 0) return
+    this.budget.progressed(this, bytes)
     const unread = this.#pushes.findIndex(({ end }) => end > this.#readBytes)
     for (const { bytes, payload } of this.#pushes.splice(0, unread < 0 ? this.#pushes.length : unread)) {
       this.#pushedBytes -= bytes

@@ -30,7 +30,8 @@ function setUp() {
     while (deferred.length > 0) deferred.shift()!()
     return dropped
   }
-  return { budget, hold, broadcast }
+  const reply = (name: string, mib: number) => hold(name, mib).replied(() => dropped.push(name))
+  return { budget, hold, broadcast, reply }
 }
 
 it('lowers the limit of each client only while it is full', () => {
@@ -108,4 +109,19 @@ it('does not count the deliveries of a worker that also gets replies', () => {
   hold('worker', 200)
   broadcast(100_000, { worker: 201 })
   expect(broadcast(105_000, { worker: 202 })).toEqual([])
+})
+
+it('spares a client that goes on reading its reply', () => {
+  const { hold, broadcast, reply } = setUp()
+  for (const name of ['reader', 'a', 'b', 'c']) reply(name, name === 'reader' ? 60 : 40)
+  expect(broadcast(900, {}, () => void hold('reader', 58))).toEqual([])
+  expect(broadcast(1_500, { listener: 1 })).toEqual(['a', 'b'])
+})
+
+it('gives replies no time beyond twice the budget and the largest, and drops the older ones first', () => {
+  const { broadcast, reply } = setUp()
+  for (const name of ['a', 'b', 'c', 'd', 'e']) reply(name, 60)
+  expect(broadcast(100, {})).toEqual([])
+  reply('new', 64)
+  expect(broadcast(100, {})).toEqual(['a'])
 })

@@ -36,6 +36,8 @@ export interface Entry {
 /** Stream entries that a node reads from segments before it sends a pipeline. They are kept until the reply is sent. */
 export interface LoadedEntries {
   bytes: number
+  /** Is called before an entry is added, and may throw to end the read. */
+  readonly onBytes?: (bytes: number) => void
   /** The entries, by the id of their stream and then by their offset. */
   readonly streams: Map<number, Map<number, Entry>>
 }

@@ -14,6 +14,7 @@ import type { Services } from './command.ts'
 import { RedisConnection } from './connection.ts'
 import { KeyLocks } from './execution/key-locks.ts'
 import { LongAttempts } from './execution/long-attempts.ts'
+import { ReplyLoads } from './execution/reply-loads.ts'
 import { SharedPipelines } from './execution/shared-pipelines.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
@@ -50,6 +51,7 @@ export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler 
     connections,
     queueMemory: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
     heldBudget: heldBudgetOf(host.config),
+    replyLoads: new ReplyLoads(host.sendBudget),
     startedMs: Date.now(),
     stopping: stop.signal,
     statistics: new Statistics(),

@@ -14,6 +14,7 @@ import type { ClientDetails } from './client-details.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
 import type { LongAttempts } from './execution/long-attempts.ts'
 import type { Current, Reads } from './execution/reads.ts'
+import type { ReplyLoad, ReplyLoads } from './execution/reply-loads.ts'
 import type { SharedPipelines } from './execution/shared-pipelines.ts'
 import type { Blocked, Waiters } from './execution/waiters.ts'
 import type { ConnectionLogin } from './login.ts'
@@ -34,6 +35,7 @@ export interface Services {
   readonly queueMemory: MemoryBudget
   /** The memory budget for what connections hold between their requests (held-memory.ts). */
   readonly heldBudget: MemoryBudget
+  readonly replyLoads: ReplyLoads
   readonly startedMs: number
   /** Is aborted when the node begins to stop. */
   readonly stopping: AbortSignal
@@ -56,6 +58,7 @@ export interface Connection {
   readonly isBlocked: boolean
   /** The part of the node's budget of requests that the running requests and their replies use. */
   readonly budget: BudgetShare
+  readonly load: ReplyLoad
   version: 2 | 3
   database: number
   name: Buffer | undefined

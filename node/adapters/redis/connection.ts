@@ -22,6 +22,7 @@ import { enqueue, QUEUED } from './commands/transactions.ts'
 import { execAbort } from './execution/answers.ts'
 import { Executor } from './execution/executor.ts'
 import { UnknownOutcome } from './execution/frames.ts'
+import { ReplyLoad } from './execution/reply-loads.ts'
 import type { SharedListener } from './execution/shared-pipelines.ts'
 import { TransactionBatch } from './execution/transaction-batch.ts'
 import { heldBytesOf } from './held-memory.ts'
@@ -64,6 +65,7 @@ export class RedisConnection implements Connection {
   readonly details: ClientDetails
   readonly watched = new WatchedKeys()
   readonly subscriptions: Subscriptions
+  readonly load: ReplyLoad
   database = 0
   name: Buffer | undefined
   queued: QueuedCommands | undefined
@@ -84,8 +86,6 @@ export class RedisConnection implements Connection {
   #stallsWhenIdle: number
   /** Whether a waiting request may delete something, and may have waited for the end of a stall (`StallWatch`). */
   #hasOldDeletion = false
-  /** Whether an unsent reply may be that of a write. It could hold a popped element, so it must not be discarded. */
-  #owesWrites = false
   /** Whether the latest input has arrived soon after a stall. */
   #isAfterStall = false
   readonly #input: Socket
@@ -131,6 +131,7 @@ export class RedisConnection implements Connection {
     this.#stallsWhenIdle = host.cluster.stalls
     this.#writer = new ReplyWriter(services.statistics)
     this.#requests = new RequestQueue(services)
+    this.load = new ReplyLoad(services.replyLoads)
     this.details = new ClientDetails(socket)
     this.#address = socket.remoteAddress
     this.peer = `${socket.remoteAddress}:${socket.remotePort}`
@@ -199,7 +200,8 @@ export class RedisConnection implements Connection {
       },
       sendInSlices: (reply) => this.#withoutPushes(() => this.#sendInSlices(reply)),
       isGone: (isBlocking) => !this.#socket.isConnected || this.#hasGivenUp || (isBlocking && this.#hasInputEnded),
-      untilWritable: () => this.#untilWritable(),
+      popped: (args, reply) => this.#writer.popped(args, reply),
+      untilWritable: (waitingBytes) => this.#untilWritable(waitingBytes),
     })
   }
 
@@ -234,6 +236,7 @@ export class RedisConnection implements Connection {
   }
 
   releaseBudgets(): void {
+    this.load.end()
     this.budget.set(0)
     if (this.#large === 'waiting') this.#releaseBudget()
   }
@@ -293,11 +296,8 @@ export class RedisConnection implements Connection {
     }
     const command = this.services.commands.get(name)
     this.details.command = command && name
-    if (this.#activity === 'idle' && this.#input.writableLength === 0) this.#owesWrites = false
-    if (command !== undefined && !command.flags?.includes('readonly')) {
-      this.#owesWrites ||= command.flags?.includes('write') || COMPOSITE.test(name)
-      if (this.#isAfterStall) this.#hasOldDeletion ||= DELETING.test(name) || COMPOSITE.test(name)
-    }
+    if (this.#isAfterStall && command !== undefined && !command.flags?.includes('readonly'))
+      this.#hasOldDeletion ||= DELETING.test(name) || COMPOSITE.test(name)
     this.#requests.push({ command, args, bytes }, deferred)
     if (this.#activity === 'idle') this.#activity = 'parsing'
     return true
@@ -380,6 +380,7 @@ export class RedisConnection implements Connection {
 
   /** Called when no request is left to run. */
   #finish(): void {
+    this.load.end()
     this.budget.set(0)
     // Sentinel clients look for another master only when their connection closes.
     const { hasSentinel, host } = this.services
@@ -587,15 +588,16 @@ export class RedisConnection implements Connection {
   }
 
   readonly #dropAtOnce = (reason: string): void => {
-    this.#socket.terminate()
+    this.#socket.cutOff()
     this.#drop(reason)
   }
 
-  #untilWritable(): Promise<void> | undefined {
+  #untilWritable(waitingBytes?: () => number): Promise<void> | undefined {
     const { signal } = this.#stopWriting
+    this.load.end()
     if (this.#socket.isCongested) this.#socket.flush()
     if (!this.#socket.isCongested || signal.aborted) return undefined
-    if (!this.#owesWrites) this.#socket.mayDiscardUnsent(this.#dropAtOnce)
+    this.#socket.replied(this.#dropAtOnce, waitingBytes?.() ?? 0)
     return new Promise((resolve) => {
       const done = () => {
         signal.removeEventListener('abort', done)
@@ -628,6 +630,8 @@ export class RedisConnection implements Connection {
     this.#socket.release()
     this.subscriptions.clear()
     this.#hold(0)
+    this.#writer.discard()
+    await this.#executor.restore(this.#writer.discardedPops.splice(0))
     this.#executor.close()
     await this.login.dispose()
   }

@@ -33,6 +33,7 @@ interface Options extends FramedSocketOptions<Frame> {
 
 export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter> {
   readonly #options: Options
+  readonly #socket: Socket
   #stall: Stall | undefined
   #backlogBytes = 0
   #isEnded = false
@@ -41,6 +42,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
   constructor(socket: Socket, writer: ReplyWriter, options: Options) {
     super(socket, systemClock, (onRequest) => new RequestReader(options.limits, onRequest), writer, options)
     this.#options = options
+    this.#socket = socket
     socket.on('data', () => this.#controlFlow())
   }
 
@@ -87,6 +89,17 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
   override end(): void {
     this.release()
     super.end()
+  }
+
+  /** Closes the connection, and frees its unsent replies. Popped elements that the socket has still reach the client. */
+  cutOff(): void {
+    this.discardOutput()
+    if (this.writer.hasPopped && this.#socket.writableLength <= this.writer.sliceBytes) this.abandon()
+    else this.terminate()
+  }
+
+  protected override discardOutput(): void {
+    this.writer.discard()
   }
 
   /** Returns the bytes of unparsed input to the node's memory budget, and stops counting further input. */

@@ -29,8 +29,10 @@ export interface FrameDecoder {
 /** Buffers encoded frames until the next flush. */
 export interface FrameEncoder {
   readonly size: number
-  /** Returns the buffered bytes and empties the buffer. */
-  take(): readonly Uint8Array[]
+  /** If it is set, the socket gets at most this many bytes at a time, and the rest stays in the buffer. */
+  readonly sliceBytes?: number
+  /** Removes the buffered bytes, and returns them. Only an encoder with `sliceBytes` heeds `bytesMax`. */
+  take(bytesMax: number): readonly Uint8Array[]
   /** True if nobody else refers to the buffers that `take` returns, so that they can be reused after the write. */
   readonly ownsBuffers?: boolean
 }
@@ -67,6 +69,8 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   readonly #share: SendShare
   readonly #pauses = new Set<string>()
   #drains: (() => void)[] = []
+  /** The bytes of replies that wait for the next drain before they are encoded. */
+  #waitingBytes = 0
   #isFlushScheduled = false
   #isDiscarding = false
   #isDisconnected = false
@@ -119,14 +123,18 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
     this.#share.pushed(bytes, drop, payload)
   }
 
-  /** Says that the client can ask again for its unsent replies. `drop` is called if the node cannot hold them. */
-  mayDiscardUnsent(drop: (reason: string) => void): void {
+  /**
+   * Call it while replies are unsent, and `waitingBytes` of further ones wait for the drain. `drop` is called if the
+   * node cannot hold them.
+   */
+  replied(drop: (reason: string) => void, waitingBytes: number): void {
+    this.#waitingBytes = waitingBytes
     this.#countUnsent()
-    this.#share.pushed(this.#share.bytes - this.#share.pushedBytes, drop)
+    this.#share.replied(drop)
   }
 
   #countUnsent(): void {
-    this.#share.set(this.isConnected ? this.#unsentBytes : 0)
+    this.#share.set(this.isConnected ? this.#unsentBytes + this.#waitingBytes : 0)
   }
 
   get #unsentBytes(): number {
@@ -156,7 +164,7 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   }
 
   end(): void {
-    this.flush()
+    this.#write(Number.POSITIVE_INFINITY)
     this.#socket.end()
     this.#discardInput()
     if (this.#isSocketClosed) return this.#closeIfRead()
@@ -166,6 +174,15 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
 
   terminate(): void {
     this.#socket.destroy()
+  }
+
+  /** Closes the connection now. The socket lives on until the client has read the bytes that it already has. */
+  protected abandon(): void {
+    this.#socket.end()
+    this.#discardInput()
+    this.#disconnect()
+    this.#isSocketClosed = true
+    this.#closeIfRead()
   }
 
   protected scheduleFlush(): void {
@@ -227,16 +244,27 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
 
   /** Writes the buffered frames now, instead of at the end of the event-loop turn. */
   flush(): void {
+    this.#write(this.writer.sliceBytes ?? Number.POSITIVE_INFINITY)
+  }
+
+  /** Called instead of a write when the client has gone. */
+  protected discardOutput(): void {
+    this.writer.take(Number.POSITIVE_INFINITY)
+  }
+
+  #write(sliceBytes: number): void {
     if (this.writer.size === 0) return
-    const parts = this.writer.take()
-    if (!this.isConnected) return
-    if (parts.length > 1) this.#socket.cork()
-    for (const part of parts) {
-      // A buffer is reused only after a successful write, since after an error the stream may still hold its bytes.
-      if (this.writer.ownsBuffers) this.#socket.write(part, (error) => error ?? releaseBuffer(part))
-      else this.#socket.write(part)
+    while (this.isConnected && this.writer.size > 0 && this.#socket.writableLength < sliceBytes) {
+      const parts = this.writer.take(sliceBytes - this.#socket.writableLength)
+      if (parts.length > 1) this.#socket.cork()
+      for (const part of parts) {
+        // A buffer is reused only after a successful write, since after an error the stream may still hold its bytes.
+        if (this.writer.ownsBuffers) this.#socket.write(part, (error) => error ?? releaseBuffer(part))
+        else this.#socket.write(part)
+      }
+      if (parts.length > 1) this.#socket.uncork()
     }
-    if (parts.length > 1) this.#socket.uncork()
+    if (!this.isConnected) return this.discardOutput()
     this.#countUnsent()
     // Node emits no `drain` event if the kernel has taken all bytes at once.
     if (this.#drains.length > 0 || this.#pauses.has('unsent'))
@@ -247,6 +275,11 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   }
 
   #drained(): void {
+    if (this.writer.sliceBytes !== undefined && this.writer.size > 0) {
+      this.flush()
+      if (this.#socket.writableNeedDrain) return
+    }
+    this.#waitingBytes = 0
     this.#countUnsent()
     const drains = this.#drains
     this.#drains = []

@@ -99,8 +99,8 @@ export interface RedisServices {
     signal: AbortSignal,
   ): Promise<RedisTransaction>
   /**
-   * Prepares a transaction that would redeliver pending entries of offloaded streams: reads these entries into
-   * `loaded`, and returns the transaction with their offsets added. Rejects with MeshError.
+   * Prepares a transaction that would redeliver pending entries of offloaded streams. The returned function reads these
+   * entries into `loaded`, and returns the transaction with their offsets added. It rejects with MeshError.
    *
    * Returns undefined if there are no such entries, or if `loaded` is already full. In the second case the pipeline
    * stops before this transaction.
@@ -110,7 +110,7 @@ export interface RedisServices {
     attempt: number,
     loaded: LoadedEntries,
     isFirst: boolean,
-  ): Promise<RedisTransaction> | undefined
+  ): (() => Promise<RedisTransaction>) | undefined
   /**
    * Reads the bodies of a result's messages from the log. The log may have dropped removed messages unless the result
    * is pinned. `onBytes` gets the size of each message, and may throw to end the read. Rejects with MeshError, for example

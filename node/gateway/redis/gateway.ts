@@ -223,11 +223,9 @@ export class RedisGateway {
         segment as StreamSegment,
         isReversed ? adjacent.reverse() : adjacent,
         loaded,
+        onBytes,
       )
-      for (const entries of isReversed ? sealed.reverse() : sealed) {
-        for (const { message } of entries) onBytes?.(message?.length ?? 0)
-        all.push(entries)
-      }
+      for (const entries of isReversed ? sealed.reverse() : sealed) all.push(entries)
     }
     return all
   }
@@ -242,14 +240,14 @@ export class RedisGateway {
     attempt: number,
     loaded: LoadedEntries,
     isFirst: boolean,
-  ): Promise<RedisTransaction> | undefined {
+  ): (() => Promise<RedisTransaction>) | undefined {
     const { machine } = this.#replica
     if (machine.bucket.current === undefined || (!isFirst && loaded.bytes >= LOADED_BYTES)) return undefined
     const operations = machine.redis.entriesToLoad(transaction, this.#replica.wallNow(), attempt * EXTRA_PENDING)
     const segments = new Set(operations.flatMap(({ entries }) => entries.map(({ segment }) => segment)))
     if (segments.size === 0) return undefined
-    const loading = this.pins.during([...segments], () => loadPending(this.#reader, operations, loaded))
-    return loading.then((offsets) => ({ ...transaction, loaded: offsets }))
+    const load = () => loadPending(this.#reader, operations, loaded)
+    return async () => ({ ...transaction, loaded: await this.pins.during([...segments], load) })
   }
 
   async withIds(

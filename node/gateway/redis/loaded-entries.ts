@@ -34,6 +34,7 @@ export function keep(
   const entries = loaded.streams.get(streamId) ?? new Map<number, Entry>()
   if (entries.has(offset) || loaded.bytes >= LOADED_BYTES_MAX) return
   const message = range.messages![offset - range.offset]!
+  loaded.onBytes?.(message.length)
   entries.set(offset, { id: idAt(range, offset), message: copies ? new Uint8Array(message) : message })
   loaded.streams.set(streamId, entries)
   loaded.bytes += message.length

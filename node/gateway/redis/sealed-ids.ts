@@ -52,11 +52,19 @@ export class SealedReads {
    * Reads the entries of each of these ranges, which must be in ascending order. An entry whose loss was accepted is
    * left out, or counts as deleted if it is pending.
    */
-  async entries(segment: StreamSegment, wanted: readonly EntryRange[], loaded: LoadedEntries): Promise<Entry[][]> {
+  async entries(
+    segment: StreamSegment,
+    wanted: readonly EntryRange[],
+    loaded: LoadedEntries,
+    onBytes?: (bytes: number) => void,
+  ): Promise<Entry[][]> {
     const known = wanted.map((range) => loadedIn(loaded, range))
     if (known.every((each) => each !== undefined)) {
       for (const [number, each] of known.entries())
-        for (const [i, { id }] of each.entries()) this.#remember(segment, id, wanted[number]!.offset + i)
+        for (const [i, { id, message }] of each.entries()) {
+          onBytes?.(message!.length)
+          this.#remember(segment, id, wanted[number]!.offset + i)
+        }
       return known
     }
     const entries = wanted.map((): Entry[] => [])
@@ -70,7 +78,9 @@ export class SealedReads {
         while (offset >= endOf(wanted[number]!)) number++
         if (offset < wanted[number]!.offset) continue
         const id = idAt(range, offset)
-        entries[number]!.push({ id, message: range.messages![offset - range.offset]! })
+        const message = range.messages![offset - range.offset]!
+        onBytes?.(message.length)
+        entries[number]!.push({ id, message })
         this.#remember(segment, id, offset)
       }
     }

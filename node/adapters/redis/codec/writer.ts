@@ -1,4 +1,5 @@
 /** Encodes replies as RESP2 or RESP3, and buffers them until the next flush. */
+import type { Args } from '../../../redis-keyspace/base/arguments.ts'
 import {
   Aggregate,
   ErrorReply,
@@ -17,9 +18,25 @@ const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
 /** A string above this size is passed to the socket without being copied into the buffer. */
 const COPIED_BYTES_MAX = 4 * 1024
 const MARKS = { map: '%', rows: '%', set: '~', push: '>' } as const
+/**
+ * The socket gets replies in slices, so that the node sees whether a client is reading. They are small after a pop,
+ * since the socket of a disconnected client then keeps its last slice.
+ */
+const [SLICE_BYTES, POP_SLICE_BYTES] = [1024 * 1024, 64 * 1024]
+
+export interface Pop {
+  readonly args: Args
+  readonly reply: Reply
+}
 
 export class ReplyWriter {
   version: 2 | 3 = 2
+  hasPopped = false
+  /** The pops whose replies were discarded before the socket had their last byte. So the client cannot have them. */
+  readonly discardedPops: Pop[] = []
+  /** The pops whose replies are in the buffer. Each is gone when `end` bytes have been taken. */
+  readonly #pops: (Pop & { readonly end: number })[] = []
+  #takenBytes = 0
   #parts: Uint8Array[] = []
   #partsSize = 0
   #buffer = Buffer.alloc(0)
@@ -37,11 +54,48 @@ export class ReplyWriter {
     return this.#partsSize + this.#end - this.#start
   }
 
-  take(): readonly Uint8Array[] {
+  get sliceBytes(): number {
+    return this.hasPopped ? POP_SLICE_BYTES : SLICE_BYTES
+  }
+
+  take(bytesMax: number): readonly Uint8Array[] {
     this.#finishPart()
-    this.#statistics.outputBytes += this.#partsSize
+    const bytes = Math.min(bytesMax, this.#partsSize)
+    const parts = bytes === this.#partsSize ? this.#parts.splice(0) : this.#split(bytes)
+    this.#statistics.outputBytes += bytes
+    this.#partsSize -= bytes
+    this.#takenBytes += bytes
+    if (this.#pops.length > 0) {
+      const unsent = this.#pops.findIndex(({ end }) => end > this.#takenBytes)
+      this.#pops.splice(0, unsent < 0 ? this.#pops.length : unsent)
+    }
+    // A view would keep its whole message in memory.
+    return this.hasPopped
+      ? parts.map((part) => (part.length < part.buffer.byteLength - BUFFER_BYTES_MAX ? Buffer.from(part) : part))
+      : parts
+  }
+
+  /** Removes the first bytes of the parts. */
+  #split(bytes: number): Uint8Array[] {
+    let [count, left] = [0, bytes]
+    while (this.#parts[count]!.length <= left) left -= this.#parts[count++]!.length
+    const parts = this.#parts.splice(0, count)
+    if (left > 0) parts.push(this.#parts[0]!.subarray(0, left))
+    this.#parts[0] = this.#parts[0]!.subarray(left)
+    return parts
+  }
+
+  /** Says that the last reply is that of a pop. */
+  popped(args: Args, reply: Reply): void {
+    this.hasPopped = true
+    this.#pops.push({ args, reply, end: this.#takenBytes + this.size })
+  }
+
+  discard(): void {
+    for (const pop of this.#pops.splice(0)) this.discardedPops.push(pop)
+    this.#start = this.#end
+    this.#parts = []
     this.#partsSize = 0
-    return this.#parts.splice(0)
   }
 
   /** Whether an error LOADING was written since the last call. */

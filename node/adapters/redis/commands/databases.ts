@@ -24,7 +24,7 @@ import { typeOf } from './keys.ts'
 const PAGE_KEYS = 1_000
 
 async function readsOf(connection: Connection): Promise<Reads> {
-  const reads = new Reads(connection.services.host, (await connection.client()).session)
+  const reads = new Reads(connection, (await connection.client()).session)
   await reads.catchUp()
   return reads
 }

@@ -75,7 +75,8 @@ async function poppedMessages({ connection }: Plan, name: string | undefined, lo
   const { host, stopping } = connection.services
   const deadlineMs = systemClock.now() + FETCH_WAIT_MS
   const mayWait = () => !stopping.aborted && systemClock.now() < deadlineMs
-  const read = (ranges: readonly LogRange[]) => host.redis.messagesAt(ranges, undefined, mayWait)
+  const { load } = connection
+  const read = (ranges: readonly LogRange[]) => load.run(() => host.redis.messagesAt(ranges, load.add, mayWait))
   return read(logRanges).catch(async (thrown: unknown) => {
     if (!isLoss(thrown)) throw thrown
     const parts: Uint8Array[][] = []

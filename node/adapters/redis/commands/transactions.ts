@@ -122,7 +122,7 @@ export const transactionCommands: Commands = {
     keys: [1, -1],
     isImmediate: true,
     async run(connection, args) {
-      const { queued, watched, services } = connection
+      const { queued, watched } = connection
       if (queued !== undefined) throw error('WATCH inside MULTI is not allowed')
       const names = new Set(
         args
@@ -132,7 +132,7 @@ export const transactionCommands: Commands = {
       )
       const [count, watchedMax] = [watched.byName.size + names.size, limits.watchedKeysMax]
       if (count > watchedMax) throw refusal(`a connection may watch ${watchedMax} keys`)
-      const reads = new Reads(services.host, (await connection.client()).session)
+      const reads = new Reads(connection, (await connection.client()).session)
       await reads.catchUp()
       await expireDueKeys(connection, [...names])
       const conditions = await runInTimeSlices(systemClock, conditionsOf(connection, reads, names))

@@ -4,7 +4,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
-import type { Stop } from '../../../../wire/redis/results.ts'
+import type { LoadedEntries, Stop } from '../../../../wire/redis/results.ts'
 import { errorOf } from '../../../redis-keyspace/base/errors.ts'
 import type { ErrorReply } from '../../../redis-keyspace/base/replies.ts'
 import { findCommand } from '../../../redis-keyspace/table.ts'
@@ -14,12 +14,12 @@ import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
 import { awaitLatePops } from './lost-pops.ts'
 import type { Planner, Step } from './planner.ts'
 import { readWithinBudget } from './read-budget.ts'
-import { noEntries } from './reads.ts'
 import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
 
 /** The result of sending a pipeline: the transactions that were applied, and why the next one was not. */
 export interface Outcome {
   readonly applied: readonly Step[]
+  readonly loaded?: LoadedEntries
   readonly stopped?: Step | undefined
   readonly stop?:
     | ErrorReply
@@ -39,20 +39,22 @@ export async function attempt(
   const { steps, reads } = plan
   const { host, waiters } = plan.connection.services
   const { redis } = host
+  const { load } = plan.connection
   const writes = kind !== 'short' || plan.hasRawWrites || (plan.writes && !redis.changeNothing(steps))
   const isEmpty = steps.every(
     ({ operations, conditions, commands }) => operations.length + conditions.length + commands.length === 0,
   )
   if (!writes && !isEmpty) await reads.catchUp()
   for (let count = 0; count < ATTEMPTS_MAX; count++) {
-    if (count > 0 || reads.loaded.streams.size > 0) reads.loaded = noEntries()
+    reads.discardLoaded()
     for (const step of steps) {
       if (step.operations.length === 0) continue
       if (count > 0) step.transaction = withoutIdRanges(step.transaction)
       const needs = reads.view.needsOf(step.transaction)
-      if (needs.length > 0) step.transaction = await withSealedIds(redis, reads, step.transaction, needs, count, signal)
-      const loading = redis.withPending(step.transaction, count, reads.loaded, step === steps[0])
-      if (loading !== undefined) step.transaction = await loading
+      if (needs.length > 0)
+        step.transaction = await load.run(() => withSealedIds(redis, reads, step.transaction, needs, count, signal))
+      const loadPending = redis.withPending(step.transaction, count, reads.loaded, step === steps[0])
+      if (loadPending !== undefined) step.transaction = await load.run(loadPending)
     }
     const transactions = steps.map(({ transaction }) => transaction)
     // If the plan has no writes, try it on the local replica first. It must still go through the log if a pop or a
@@ -60,6 +62,7 @@ export async function attempt(
     // keys by its own clock.
     const read = writes ? undefined : readWithinBudget(plan, raw.session, transactions)
     if (read instanceof Promise) {
+      reads.discardLoaded()
       await read
       continue
     }
@@ -91,6 +94,7 @@ export async function attempt(
     }
     return {
       applied,
+      loaded: reads.loaded,
       stopped: steps[results.length],
       stop: stop === undefined || needsIds ? undefined : 'code' in stop ? errorOf(stop) : stop,
     }

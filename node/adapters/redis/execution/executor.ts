@@ -10,13 +10,16 @@ import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import type { Args } from '../../../redis-keyspace/base/arguments.ts'
 import { ErrorReply, NO_ARRAY, OK, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import { isLong } from '../codec/slices.ts'
+import type { Pop } from '../codec/writer.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
 import { QUEUED } from '../commands/transactions.ts'
 import { errorIn, execAbort, rejectionOf, replyOf } from './answers.ts'
 import type { Outcome } from './attempt.ts'
 import { pushBack, pushesOf } from './lost-pops.ts'
+import { bytesOf, writtenBytesOf } from './read-budget.ts'
 import { Retries } from './retries.ts'
 import type { SharedListener } from './shared-pipelines.ts'
 import { Sharing } from './sharing.ts'
@@ -40,8 +43,13 @@ export interface Output {
   sendInSlices(reply: Reply): Promise<void>
   /** Whether the client no longer waits for the reply to its current command. */
   isGone(isBlocking: boolean): boolean
-  /** Resolves when the client has read enough of its replies. Returns undefined if there is no need to wait. */
-  untilWritable(): Promise<void> | undefined
+  /** Says that the last reply is that of a pop. If it is never sent, the connection calls `restore`. */
+  popped(args: Args, reply: Reply): void
+  /**
+   * Resolves when the client has read enough of its replies. Returns undefined if there is no need to wait.
+   * `waitingBytes` returns the memory that the next replies take meanwhile.
+   */
+  untilWritable(waitingBytes: () => number): Promise<void> | undefined
 }
 
 export class Executor {
@@ -107,11 +115,26 @@ export class Executor {
       if (isLong(result)) await this.#output.sendInSlices(result)
       else this.#output.send(abort ?? result)
       count += commands.length + (isExec ? 2 : 0)
-      const writable = i === replies.length - 1 ? undefined : this.#output.untilWritable()
+      const waitingBytes = () => bytesOf(replies.filter((_, at) => at > i && batch[at]!.shared!.writes))
+      const writable = i === replies.length - 1 ? undefined : this.#output.untilWritable(waitingBytes)
       if (writable !== undefined) await writable
     }
     this.#window = Math.min(WINDOW_MAX, replies.length === batch.length ? 2 * this.#window : Math.max(1, 2 * count))
     return count
+  }
+
+  /** Pushes back the elements of pops whose replies were not sent. */
+  async restore(pops: readonly Pop[]): Promise<void> {
+    await this.#pushBack(pops.flatMap(({ args, reply }) => pushesOf(this.#connection.services, args, reply)))
+  }
+
+  #pushBack(pushes: Request[]): Promise<void> | undefined {
+    if (pushes.length === 0) return undefined
+    const { load, services } = this.#connection
+    load.end()
+    return services.replyLoads.during(
+      pushBack(this.#connection, pushes.reverse(), (raw, next) => this.#apply(raw, next)),
+    )
   }
 
   close(): void {
@@ -123,26 +146,29 @@ export class Executor {
   }
 
   async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
-    const { applied, stopped, stop } = await this.#apply(raw, requests)
-    let count = 0
+    const { applied, stopped, stop, loaded } = await this.#apply(raw, requests)
+    let [count, done] = [0, 0]
+    const waitingBytes = () => writtenBytesOf(applied, done, loaded)
     const pushes: Request[] = []
     try {
       for (const step of applied) {
         const request = requests[count]!
         const answer = replyOf(this.#connection, step)
         const first = answer instanceof Promise ? await answer : answer
+        if (first instanceof Blocked) loaded?.streams.clear()
         const reply = first instanceof Blocked ? await this.#wait(raw, request, first) : first
-        if ((request.command as PlannedCommand).isPop) this.#withholdIfGone(request, reply, pushes)
+        const isPop = (request.command as PlannedCommand).isPop && !this.#withholdIfGone(request, reply, pushes)
         if (isLong(reply)) await this.#output.sendInSlices(reply)
         else this.#output.send(reply)
+        if (isPop) this.#output.popped(request.args, reply)
         count += step.count
+        done++
         // After the last reply the connection waits instead, so that a slow client does not keep the results in memory.
-        const writable = step === applied.at(-1) ? undefined : this.#output.untilWritable()
+        const writable = step === applied.at(-1) ? undefined : this.#output.untilWritable(waitingBytes)
         if (writable !== undefined) await writable
       }
     } finally {
-      if (pushes.length > 0)
-        await pushBack(this.#connection, pushes.reverse(), (client, next) => this.#apply(client, next))
+      if (pushes.length > 0) await this.#pushBack(pushes)
     }
     this.#sharing.hasFailed = stop instanceof ErrorReply
     if (stop instanceof ErrorReply) {
@@ -153,27 +179,33 @@ export class Executor {
     return count
   }
 
-  /** If the client of a pop has gone, makes sure that the reply is not written, and adds the pushes that undo the pop. */
-  #withholdIfGone({ command, args }: Request, reply: Reply, pushes: Request[]): void {
-    if (!this.#output.isGone(command!.flags!.includes('blocking'))) return
+  /**
+   * Returns whether the client of a pop has gone. If so, makes sure that the reply is not written, and adds the pushes
+   * that undo the pop.
+   */
+  #withholdIfGone({ command, args }: Request, reply: Reply, pushes: Request[]): boolean {
+    if (!this.#output.isGone(command!.flags!.includes('blocking'))) return false
     const before = pushes.length
     for (const push of pushesOf(this.#connection.services, args, reply)) pushes.push(push)
     if (before === 0 && pushes.length > 0) this.#connection.hangUp('the client has gone before the reply to its pop')
+    return true
   }
 
   async #transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
-    const { applied, stop } = await this.#apply(raw, requests, watched)
+    const { applied, stop, loaded } = await this.#apply(raw, requests, watched)
     const rejection = stop ?? rejectionOf(applied[0]!)
     if (rejection instanceof ErrorReply) return this.#output.send(execAbort(rejection))
     if (stop !== undefined) return this.#output.send(NO_ARRAY)
     this.#output.beginArray(requests.length)
     const slice = new TimeSlice(systemClock)
+    let bytes: number | undefined
+    const waitingBytes = () => (bytes ??= writtenBytesOf(applied, 0, loaded))
     for (const answer of applied[0]!.answers) {
       if (slice.isOver) await slice.next(systemClock)
       const reply = (await replyOf(this.#connection, applied[0]!, answer)) as Reply
       if (isLong(reply)) await this.#output.sendInSlices(reply)
       else this.#output.send(reply)
-      await this.#output.untilWritable()
+      if (answer !== applied[0]!.answers.at(-1)) await this.#output.untilWritable(waitingBytes)
     }
   }
 
@@ -222,6 +254,7 @@ export class Executor {
       this.#output.onBlocked()
       for (let blocked = first; ; ) {
         this.#unpin(raw)
+        this.#connection.load.end()
         if (!isOver && !signal.aborted) {
           const woken = waiter.next(blocked)
           await (this.#registrations?.whileBlocked(blocked.names, woken) ?? woken)

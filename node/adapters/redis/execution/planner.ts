@@ -80,6 +80,8 @@ export class Step {
   readonly publishes: PlannedPublish[] = []
   /** Whether the commands of an EXEC that were planned so far include a script that may publish. */
   hasScript = false
+  /** Whether one of the commands may write to in-memory keys. */
+  hasRawWrites = false
   /**
    * The streams that this transaction reads without a Redis group. Once it is applied, the connection registers with
    * the cluster as a reader of them.
@@ -262,6 +264,7 @@ export class Planner implements Plan {
       step.transaction = { operations, conditions, commands, contents: this.#carried, isStrict: this.isTransaction }
     }
     this.hasRawWrites ||= writes
+    step.hasRawWrites ||= writes
     step.hasScript ||= this.isTransaction && WRITING_SCRIPT.test(command.args[0]!)
     return () => step.commandResults!.replies[number] as Reply
   }

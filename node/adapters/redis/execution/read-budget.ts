@@ -1,9 +1,9 @@
 /** Counts the results of reads toward the node's budget of requests, until they have been encoded as replies. */
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
-import type { PipelineResult, Result } from '../../../../wire/redis/results.ts'
+import type { LoadedEntries, PipelineResult, Result } from '../../../../wire/redis/results.ts'
 import { Aggregate, Latin1Reply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import { UNCOUNTED_BYTES_MAX } from '../../shared/request-budget.ts'
-import type { Planner } from './planner.ts'
+import type { Planner, Step } from './planner.ts'
 
 const ITEM_BYTES = 16
 /** The objects that stand for a list element or a stream entry while it is loaded from disk. */
@@ -39,12 +39,23 @@ function heapBytesOf({ results, commands = [] }: PipelineResult): number {
   return bytes
 }
 
+/**
+ * The memory that is held for the replies from the step `first` on. The replies to reads of in-memory keys do
+ * not count, since they share their strings with the keys.
+ */
+export function writtenBytesOf(applied: readonly Step[], first: number, loaded: LoadedEntries | undefined): number {
+  let bytes = loaded?.bytes ?? 0
+  for (const { hasRawWrites, commandResults } of applied.slice(first))
+    if (hasRawWrites) bytes += bytesOf(commandResults!.replies as Reply)
+  return bytes
+}
+
 function messagesOf(result: Result): number {
   if ('messages' in result) return result.messages.length
   return 'ranges' in result ? result.ranges.reduce((sum, { count }) => sum + count, 0) : 0
 }
 
-function bytesOf(reply: Reply): number {
+export function bytesOf(reply: Reply): number {
   if (typeof reply === 'string') return ITEM_BYTES + reply.length
   if (reply instanceof Latin1Reply) return bytesOf(reply.reply)
   const items = reply instanceof Aggregate ? reply.items : reply

@@ -20,6 +20,7 @@ import { messageOfValue } from '../../../redis-keyspace/values/message.ts'
 import type { Value } from '../../../redis-keyspace/values/value.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { SessionView } from '../../shared/session-view.ts'
+import type { ReplyLoad } from './reply-loads.ts'
 
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024
 /**
@@ -66,22 +67,37 @@ export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'
 
 const NO_KEY: KeyDescription = { kind: 'none', version: '', length: 0 }
 
-export function noEntries(): LoadedEntries {
-  return { bytes: 0, streams: new Map() }
+/** The parts of a connection that its reads use. */
+interface Reader {
+  readonly services: { readonly host: AdapterHost }
+  readonly load: ReplyLoad
 }
 
 export class Reads {
   readonly view: SessionView
   /** The stream entries that were read from segments for the latest attempt to send the pipeline. */
-  loaded = noEntries()
+  loaded: LoadedEntries
+  readonly #load: ReplyLoad
   readonly #host: AdapterHost
   readonly #session: number
   #caughtUp: Promise<void> | undefined
 
-  constructor(host: AdapterHost, session: number) {
+  constructor({ services: { host }, load }: Reader, session: number) {
+    this.#load = load
+    this.loaded = this.#noEntries()
     this.#host = host
     this.#session = session
     this.view = host.viewOf(session)
+  }
+
+  /** Drops what was loaded for an attempt that has applied nothing. */
+  discardLoaded(): void {
+    this.#load.end()
+    if (this.loaded.streams.size > 0) this.loaded = this.#noEntries()
+  }
+
+  #noEntries(): LoadedEntries {
+    return { bytes: 0, streams: new Map(), onBytes: this.#load.add }
   }
 
   /** Resolves when the replica has applied every write that was confirmed before the first call of this method. */
@@ -147,11 +163,22 @@ export class Reads {
   }
 
   messages(logRanges: readonly LogRange[], size = new ReplySize()): Promise<Uint8Array[]> {
-    return this.#host.redis.messagesAt(logRanges, size.add)
+    return this.#loading(size, (onBytes) => this.#host.redis.messagesAt(logRanges, onBytes))
   }
 
   entries(ranges: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {
-    return this.#host.redis.entriesOf(ranges, this.loaded, size.add)
+    return this.#loading(size, (onBytes) => this.#host.redis.entriesOf(ranges, this.loaded, onBytes))
+  }
+
+  #loading<Result>(size: ReplySize, load: (onBytes: (bytes: number) => void) => Promise<Result>): Promise<Result> {
+    const before = size.bytes
+    return this.#load.run(() => {
+      size.bytes = before
+      return load((bytes) => {
+        size.add(bytes)
+        this.#load.add(bytes)
+      })
+    })
   }
 
   pastLoss(name: string, rest: RangeRest, isReversed: boolean): Promise<RangeRest> {

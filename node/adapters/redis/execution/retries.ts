@@ -75,7 +75,7 @@ export class Retries {
     this.#signal = signal
     this.#requests = requests
     this.#watched = watched
-    this.#reads = new Reads(connection.services.host, raw.session)
+    this.#reads = new Reads(connection, raw.session)
     if (watched === undefined || requests.reduce((sum, each) => sum + partCountOf(each), 0) <= limits.batchMessagesMax)
       return
     // So many commands always exceed a short attempt, and decoding them already needs the excuse of a long one.
@@ -99,8 +99,10 @@ export class Retries {
           (outcome) => this.#reasonOf(outcome) ?? outcome,
           (thrown: unknown) => this.#resultOfThrown(thrown, plan),
         )
+        if ('type' in result) this.#reads.discardLoaded()
         const outcome = 'type' in result ? await this.#prepare(result, plan) : result
         if (outcome !== undefined) return outcome
+        this.#reads.discardLoaded()
       }
     } finally {
       this.#releaseLock?.()

@@ -110,7 +110,7 @@ export class Sharing {
   /** Makes one attempt to apply the requests. Those of other connections are sent through this one's session too. */
   async #send(raw: RawClient, requests: readonly Request[], kind: 'pipeline' | 'shared'): Promise<SharedOutcome> {
     const connection = this.#connection
-    const plan = new Planner(connection, new Reads(connection.services.host, raw.session), requests, kind)
+    const plan = new Planner(connection, new Reads(connection, raw.session), requests, kind)
     try {
       const { applied, stopped, stop } = await attempt(raw, plan, this.#signal)
       const replies: Reply[] = []
@@ -135,6 +135,8 @@ export class Sharing {
       if (isUnavailable) return { replies: new Array<Reply>(count).fill(errorOf(thrown)) }
       const isRejected = thrown instanceof MeshError || thrown instanceof ErrorReply
       return { replies: [], failure: { count, error: isRejected ? undefined : thrown } }
+    } finally {
+      connection.load.end()
     }
   }
 }
