@@ -13,6 +13,9 @@ const unitsOfNode = [CODE, MEMORY]
 const TOLERANCE = 0.03
 const MEMORY_TOLERANCE = 0.05
 
+/** How much more a workload may cost at its large size, which is ten times the small one. That allows for deeper trees. */
+const GROWTH_MAX = 1.5
+
 /** The costs of all workloads. */
 export interface Figures {
   /** The major version of Node. */
@@ -41,6 +44,16 @@ export function compare(baseline: Figures, now: Figures): Row[] {
       return { ...row, before, verdict: before === undefined ? 'unknown' : verdictOf(unit, before, count) }
     }),
   )
+}
+
+/** Describes each figure that grows with the size of its workload. The baseline has no say in that. */
+export function growthIn(now: Figures['workloads'], smallerOf: (workload: string) => string | undefined): string[] {
+  return Object.entries(now).flatMap(([workload, counts]) => {
+    const smaller = smallerOf(workload)
+    return Object.entries(smaller === undefined ? {} : (now[smaller] ?? {}))
+      .filter(([unit, count]) => counts[unit]! > GROWTH_MAX * count)
+      .map(([unit, count]) => `${workload}: ${counts[unit]} ${unit}, but ${count} at the smaller size`)
+  })
 }
 
 function verdictOf(unit: string, before: number, now: number): Row['verdict'] {

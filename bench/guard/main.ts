@@ -10,7 +10,7 @@ import type { BuildOptions } from 'esbuild'
 import { bundle } from '../../test/simulation/bundle.ts'
 import { v8Options } from './allocations.ts'
 import { codeRunOptions, type FunctionRun } from './code-run.ts'
-import { compare, type Figures, type Row } from './compare.ts'
+import { compare, type Figures, growthIn, type Row } from './compare.ts'
 import { countImports, imports } from './imports.ts'
 import { workloads } from './workloads/index.ts'
 import type { Counts } from './workloads/workload.ts'
@@ -148,6 +148,8 @@ async function main(): Promise<void> {
   const now: Figures = { node, workloads: { ...(await count(withMessages)), ...loaded } }
   const rows = compare(baseline, now)
   printTable(rows)
+  const growth = growthIn(now.workloads, (name) => workloads[name]?.smaller)
+  if (growth.length > 0) throw new Error(`the work of a call grows with the size:\n${growth.join('\n')}`)
   if (!values.record) {
     if (!summarize(rows, baseline)) process.exitCode = 1
     return

@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { v8Options } from '../../bench/guard/allocations.ts'
 import { charactersRun, codeRunOptions } from '../../bench/guard/code-run.ts'
-import { CODE, compare, MEMORY } from '../../bench/guard/compare.ts'
+import { CODE, compare, growthIn, MEMORY } from '../../bench/guard/compare.ts'
 import { realDiskFolder } from '../support/place.ts'
 
 const WRITES = 'socket writes'
@@ -38,6 +38,17 @@ describe('the guard on the costs per message', () => {
   it('reports a workload or a figure that the baseline does not have', () => {
     expect(verdicts({ [WRITES]: 10 }, 20, 'request')).toEqual(['unknown'])
     expect(verdicts({ 'disk writes': 0 })).toEqual(['unknown'])
+  })
+
+  it('reports a figure that grows with the size of its workload, also from 0', () => {
+    const small = { [CODE]: 100, [MEMORY]: 100, [WRITES]: 0, timers: 0 }
+    const large = { [CODE]: 150, [MEMORY]: 151, [WRITES]: 1, timers: 0 }
+    const smallerOf = (name: string) => (name === 'large' ? 'small' : undefined)
+    expect(growthIn({ small, large }, smallerOf)).toEqual([
+      'large: 151 bytes of memory, but 100 at the smaller size',
+      'large: 1 socket writes, but 0 at the smaller size',
+    ])
+    expect(growthIn({ large }, smallerOf)).toEqual([])
   })
 
   it('counts each character of a file as often as the innermost block around it ran', () => {

@@ -32,8 +32,9 @@ export type Handle = (cluster: {
   readonly leader: Leader
 }) => Promise<(messages: number) => Promise<void>>
 
-export function clusterWorkload(nodes: number, messages: number, begin: Handle): Workload {
-  return { messages, start: () => new Cluster(nodes).start(begin) }
+/** With `readsLog`, Raft caches no entries, so messages are read from the disk. These reads are counted too. */
+export function clusterWorkload(nodes: number, messages: number, begin: Handle, { readsLog = false } = {}): Workload {
+  return { messages, start: () => new Cluster(nodes, readsLog).start(begin) }
 }
 
 class Cluster {
@@ -44,8 +45,10 @@ class Cluster {
   readonly #ids: readonly string[]
   /** By URL. */
   readonly #meshes = new Map<string, Mesh>()
+  readonly #readsLog: boolean
 
-  constructor(nodes: number) {
+  constructor(nodes: number, readsLog: boolean) {
+    this.#readsLog = readsLog
     this.#ids = Array.from({ length: nodes }, (_, i) => `n${i + 1}`)
   }
 
@@ -54,7 +57,7 @@ class Cluster {
     const run = await time.passUntil(this.#begin(begin))
     return {
       prepare: (messages) => () => time.passUntil(run(messages)),
-      counts: () => countsOf(this.#usage),
+      counts: () => countsOf(this.#usage, this.#readsLog),
     }
   }
 
@@ -76,7 +79,8 @@ class Cluster {
 
   #configOf(id: string): NodeConfig {
     const cluster = Object.fromEntries(this.#ids.map((each) => [each, urlOf(each)]))
-    return parseNodeOptions({ id, listen: '127.0.0.1:0', dataDir: '/', cluster, logger: false })
+    const cache = this.#readsLog && { entryCacheBytes: 0 }
+    return parseNodeOptions({ id, listen: '127.0.0.1:0', dataDir: '/', cluster, logger: false, ...cache })
   }
 
   async #makeNode(id: string): Promise<NodeCore> {
@@ -86,7 +90,7 @@ class Cluster {
     const config = this.#configOf(id)
     const wallNow = () => clock.wallMs()
     const storage = await openStorage({
-      files: new CountingFiles(clock, usage),
+      files: new CountingFiles(clock, usage, this.#readsLog),
       dataDir: config.dataDir,
       nodeId: id,
       openStore: async () => new MemoryStore(),

@@ -21,9 +21,11 @@ export class Usage {
   socketBytes = 0
   diskWrites = 0
   diskBytes = 0
+  diskReads = 0
+  diskBytesRead = 0
 }
 
-export function countsOf(usage: Usage): Counts {
+export function countsOf(usage: Usage, withReads: boolean): Counts {
   return {
     timers: usage.timers,
     'turns of the event loop': usage.turns,
@@ -31,6 +33,7 @@ export function countsOf(usage: Usage): Counts {
     'bytes to sockets': usage.socketBytes,
     'disk writes': usage.diskWrites,
     'bytes to disks': usage.diskBytes,
+    ...(withReads && { 'disk reads': usage.diskReads, 'bytes from disks': usage.diskBytesRead }),
   }
 }
 
@@ -87,40 +90,50 @@ export function connectTo(
   return connectWith((url, handlers) => counted(open(url, handlers), usage), options, clock)
 }
 
-/** Files in memory. The log's contents are not kept, since no node starts again. */
+/** Files in memory. The log's contents are kept only with `keepsLog`, since no node starts again. */
 export class CountingFiles extends MemoryFiles {
   readonly #clock: ClientClock
   readonly #usage: Usage
+  readonly #keepsLog: boolean
 
-  constructor(clock: ClientClock, usage: Usage) {
+  constructor(clock: ClientClock, usage: Usage, keepsLog: boolean) {
     super()
+    this.#keepsLog = keepsLog
     this.#clock = clock
     this.#usage = usage
   }
 
   override async open(path: string, options?: { readonly create?: boolean }): Promise<File> {
     const file = await super.open(path, options)
-    return path.endsWith('.wal') ? new LogFile(this.#clock, this.#usage) : file
+    return path.endsWith('.wal') ? new LogFile(this.#clock, this.#usage, this.#keepsLog ? file : undefined) : file
   }
 }
 
 class LogFile implements File {
   readonly #clock: ClientClock
   readonly #usage: Usage
+  readonly #contents: File | undefined
 
-  constructor(clock: ClientClock, usage: Usage) {
+  constructor(clock: ClientClock, usage: Usage, contents: File | undefined) {
+    this.#contents = contents
     this.#clock = clock
     this.#usage = usage
   }
 
-  writeDurable(buffers: readonly Uint8Array[]): Promise<void> {
+  writeDurable(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    void this.#contents?.writeDurable(buffers, position)
     this.#usage.diskWrites++
     for (const { length } of buffers) this.#usage.diskBytes += length
     return new Promise((resolve) => this.#clock.defer(resolve))
   }
 
-  read(): Promise<number> {
-    throw new Error('the log was read, though no node starts again and the newest entries are in memory')
+  read(buffer: Uint8Array, position: number): Promise<number> {
+    const contents = this.#contents
+    if (contents === undefined)
+      throw new Error('the log was read, though no node starts again and the newest entries are in memory')
+    this.#usage.diskReads++
+    this.#usage.diskBytesRead += buffer.length
+    return new Promise((resolve) => this.#clock.defer(() => resolve(contents.read(buffer, position))))
   }
 
   async size(): Promise<number> {

@@ -12,7 +12,8 @@ import {
   SCRIPT_JOBS,
   sqsSendReceiveDelete,
 } from './protocols.ts'
-import type { Workload } from './workload.ts'
+import { jobStatus } from './reads.ts'
+import { atTwoSizes, type Workload } from './workload.ts'
 
 export const workloads: Readonly<Record<string, Workload>> = {
   'publish frame': publishFrames,
@@ -37,6 +38,9 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'three nodes, messages of 64 KiB': clusterWorkload(3, 20, publishAndConsume(2, 64 * 1024)),
   'three nodes, one at a time': clusterWorkload(3, 1_000, publishSequentially),
   'three nodes, request and reply': clusterWorkload(3, 1_000, request),
+  ...atTwoSizes('queue.status beside # other jobs', [2_000, 20_000], (others) =>
+    clusterWorkload(1, 200, jobStatus(others), { readsLog: true }),
+  ),
   'Kafka, produce in batches of 100': { ...clusterWorkload(3, 3_000, kafkaProduce), extraWarmUps: 30 },
   'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),

@@ -5,7 +5,19 @@ export interface Workload {
   readonly messages: number
   /** Further rounds of warm-up, for code that runs only once for many messages. V8's compiler allocates memory too. */
   readonly extraWarmUps?: number
+  /** The name of the same workload at a smaller size. This one may cost little more. */
+  readonly smaller?: string
   start(): Work | Promise<Work>
+}
+
+/** Returns a workload at two sizes, by names in which the size replaces `#`. */
+export function atTwoSizes(
+  name: string,
+  [small, large]: readonly [number, number],
+  make: (size: number) => Workload,
+): Record<string, Workload> {
+  const nameOf = (size: number) => name.replace('#', size.toLocaleString('en-US'))
+  return { [nameOf(small)]: make(small), [nameOf(large)]: { ...make(large), smaller: nameOf(small) } }
 }
 
 export interface Work {
