@@ -16,7 +16,7 @@ import type { BacklogPart, BacklogSnapshot, DelayedSnapshot, UnkeyedSnapshot } f
 import type { EntrySearch, RangeVisitor } from './entry-search.ts'
 import { hasKey, type KeyedMessages } from './keyed-messages.ts'
 import { handleOf } from './message-handle.ts'
-import { expiresMs, isPossiblePoison, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
+import { expiresMs, isPossiblePoison, type MessageMetadata, MOMENT_MS, wasDeadLettered } from './message-metadata.ts'
 import { byArrival, byOrder, isAtFront, type MessageRange, partOf } from './order-key.ts'
 import { PriorityLevel } from './priority-level.ts'
 import { ReadyMessages } from './ready-messages.ts'
@@ -150,6 +150,18 @@ export class Backlog extends ReadyMessages {
   /** Sets the queue's TTL, which also applies to the messages that are already in the backlog. */
   setTtl(ttl: QueueTtl | undefined): void {
     this.#ttl = ttl
+  }
+
+  /** Whether a message has been dead-lettered that is ready, waits for a retry, or is a possible poison message. */
+  get hasDeadLetters(): boolean {
+    if (this.waitingDeadLetters > 0) return true
+    let isFound = false
+    const all = { first: 0, last: Number.POSITIVE_INFINITY, needsOrderKey: false }
+    const visit: RangeVisitor = ({ metadata }) => {
+      isFound ||= wasDeadLettered(metadata)
+    }
+    for (const list of [this.#delayed, this.#possiblePoison]) list.search(all, visit)
+    return isFound
   }
 
   /** Number of dead letters in `#pending`, where they wait to be routed to other queues (delivery/dead-letters.ts). */

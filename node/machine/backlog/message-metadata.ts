@@ -229,6 +229,11 @@ function keptFields(metadata: MessageMetadata): Partial<MessageMetadata> {
   return { bytes, maxAttempts, location, key, priority, given, sent, movedFrom, usage }
 }
 
+/** Unlike `isDead`, this also holds for a dead letter that was republished or redriven. */
+export function wasDeadLettered(metadata: MessageMetadata | undefined): boolean {
+  return metadata !== undefined && metadata.deaths.length > 0
+}
+
 /** Returns where the message was last republished, or else where it was first published, if that is recorded. */
 export function destinationOf({ deaths, sent }: MessageMetadata = none): string | undefined {
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent

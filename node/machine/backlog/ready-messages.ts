@@ -20,7 +20,7 @@ import { DeadLetterLists } from './dead-letter-lists.ts'
 import { hasKey, KeyedMessages, type KeyState } from './keyed-messages.ts'
 import type { KeyedSnapshot, KeysSnapshot } from './keys/key-snapshots.ts'
 import type { KeyQueue } from './keys/key-table.ts'
-import type { MessageMetadata } from './message-metadata.ts'
+import { type MessageMetadata, wasDeadLettered } from './message-metadata.ts'
 import { byOrder, type MessageRange } from './order-key.ts'
 import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
@@ -45,6 +45,7 @@ export class ReadyMessages {
   #sqsDeadLetters: SqsDeadLetters | undefined
   #rule: PerKeyRule = {}
   #waitingBytes = 0
+  #waitingDeadLetters = 0
   /**
    * The counter that gives keys and priority levels their positions (turns) in the round robin of deliveries. It stays
    * 0 while all messages are in one level, since there is nothing to alternate between.
@@ -100,6 +101,11 @@ export class ReadyMessages {
   /** The total size of the messages that count for `maxLength`. A message of unknown size counts as 0 bytes. */
   get waitingBytes(): number {
     return this.#waitingBytes
+  }
+
+  /** How many of the ready messages have been dead-lettered. */
+  get waitingDeadLetters(): number {
+    return this.#waitingDeadLetters
   }
 
   get usage(): BacklogUsage | undefined {
@@ -311,6 +317,7 @@ export class ReadyMessages {
     this.#keyed = this.#keyed?.cleared()
     this.#sqsDeadLetters = undefined
     this.#waitingBytes = 0
+    this.#waitingDeadLetters = 0
     this.#usage?.ready.clear()
   }
 
@@ -393,6 +400,7 @@ export class ReadyMessages {
     const { metadata } = range
     if (metadata === undefined) return range
     this.#waitingBytes += change * range.count * metadata.bytes
+    if (wasDeadLettered(metadata)) this.#waitingDeadLetters += change * range.count
     if (metadata.usage !== undefined) this.countUsage('ready', range, change)
     if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(range)).indexMovedBack(range, change)
     if (metadata.source !== undefined) {

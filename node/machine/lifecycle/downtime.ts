@@ -20,10 +20,11 @@ export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNe
   if (outageMs > 0) {
     downtime.keysMs += outageMs
     for (const stream of state.streams.values()) passKeys(state, stream, outageMs)
+    const withDeadLetters = queuesWithDeadLetters(state)
     for (const queue of state.queues.values()) {
       passKey(state, queue, outageMs)
       // Whoever restores a backup wants its messages back, however old it is.
-      if (!downtime.isRestored) passMessages(state, queue, outageMs)
+      if (!downtime.isRestored) passMessages(state, queue, outageMs, withDeadLetters.has(queue))
     }
     state.workUnits += state.queues.size + state.streams.size
   }
@@ -46,15 +47,25 @@ function passKey({ timers, timeMs }: State, { asKey }: Queue | Stream, outageMs:
   if (asKey !== undefined) timers.setNoLater(asKey.expiry, Math.max(timeMs, asKey.expiry.atMs - outageMs))
 }
 
+/** Returns the queues with a TTL that hold a dead letter, also in flight. */
+function queuesWithDeadLetters({ queues, consumers }: State): Set<Queue> {
+  const hasTtl = ({ ttlSinceMs }: Queue) => Number.isFinite(ttlSinceMs)
+  // The deliveries of an ended consumer may wait to be requeued. They could be dead letters.
+  const found = new Set(
+    [...queues.values()].filter((each) => hasTtl(each) && (each.returning > 0 || each.backlog.hasDeadLetters)),
+  )
+  for (const { queue, open } of consumers.values()) if (hasTtl(queue) && open.hasDeadLetters) found.add(queue)
+  return found
+}
+
 /**
  * A dead letter has no TTL of its own, except in the default dead-letter queue. A queue's TTL has one clock for all its
- * messages, which expire in their order, so the oldest one decides whether it pauses.
+ * messages, which expire in their order. So it pauses for all of them if any is a dead letter.
  */
-function passMessages(state: State, queue: Queue, outageMs: number): void {
+function passMessages(state: State, queue: Queue, outageMs: number, holdsDeadLetters: boolean): void {
   const { name, settings, backlog } = queue
   if (name === DEAD_LETTERS) return
   backlog.ownDowntimeMs += outageMs
-  const holdsDeadLetters = (backlog.oldest?.metadata?.deaths.length ?? 0) > 0
   // The TTL of an SQS queue is its retention period.
   if (!holdsDeadLetters && settings.protocol?.name !== Protocol.sqs) backlog.queueDowntimeMs += outageMs
   watchExpiry(state, queue)

@@ -107,3 +107,29 @@ it("An outage ends a message's own TTL, also behind a dead letter", () => {
   report(true, 2 * HOUR_MS)
   expect(world.machine.queues.stats('codes')!.ready).toBe(1)
 })
+
+it.each(['ready', 'in flight', 'waiting for a retry'])(
+  'An outage spares a dead letter behind another message: %s',
+  (state) => {
+    const { client, report, world } = begin()
+    client.settle(client.receive('jobs').consumer, 1, 1, 'rejected')
+    const consumer = state === 'ready' ? 0 : client.receive('dead', 2).consumer
+    if (state === 'waiting for a retry') client.settle(consumer, 1, 2, 'released', 10)
+    report(true, 0)
+    report(true, 2 * HOUR_MS)
+    if (state === 'in flight') client.settle(consumer, 1, 2, 'released')
+    world.advance(10)
+    expect(world.machine.queues.stats('dead')!.ready).toBe(2)
+  },
+)
+
+it('An outage counts again once the last dead letter has left the queue', () => {
+  const { client, report, world } = begin()
+  client.settle(client.receive('jobs').consumer, 1, 1, 'rejected')
+  client.publish('#dead')
+  client.settle(client.receive('dead', 2).consumer, 1, 2)
+  report(true, 0)
+  expect(world.machine.queues.stats('dead')!.ready).toBe(1)
+  report(true, 2 * HOUR_MS)
+  expect(world.machine.queues.stats('dead')!.ready).toBe(0)
+})

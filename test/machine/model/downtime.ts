@@ -1,6 +1,5 @@
 /** TTLs that count an outage, in the reference model. It moves each expiry time, where the machine moves clocks. */
 import type { NodeCommand } from '../../../node/machine/entry/node-command.ts'
-import { isSuspect } from './round-robin.ts'
 import { DEAD_LETTERS, type ModelState } from './state.ts'
 
 export function readClocks(model: ModelState, command: Extract<NodeCommand, { type: 'clocksRead' }>): void {
@@ -14,8 +13,8 @@ export function readClocks(model: ModelState, command: Extract<NodeCommand, { ty
   }
   for (const queue of model.queues) {
     if (queue.name === DEAD_LETTERS) continue
-    const oldest = model.waitingIn(queue, 'ready').find((each) => !isSuspect(each))
-    const queueMs = queue.settings.protocol?.name === 'sqs' || oldest?.deaths.length ? 0 : outageMs
+    const hasDeadLetter = model.messages.some((each) => each.queue === queue && each.deaths.length > 0)
+    const queueMs = queue.settings.protocol?.name === 'sqs' || hasDeadLetter ? 0 : outageMs
     for (const each of model.messages.filter((message) => message.queue === queue))
       Object.assign(each, { expiresMs: each.expiresMs - outageMs, enqueuedMs: each.enqueuedMs - queueMs })
     if (queue.ttlSinceMs !== undefined) queue.ttlSinceMs -= queueMs
