@@ -41,14 +41,8 @@ export class Schedules {
 
   async setPaused(id: string, isPaused: boolean, signal: Signal): Promise<void> {
     checkId(id)
-    const { machineVersion, publisher } = this.#session
-    const leftMs = await machineVersion.until(
-      featureVersions.pausedSchedules,
-      'pauses of schedules',
-      this.#timeoutMs,
-      signal,
-    )
-    await publisher.command(
+    const leftMs = await untilPausesApply(this.#session, this.#timeoutMs, signal)
+    await this.#session.publisher.command(
       { type: isPaused ? 'pauseSchedule' : 'resumeSchedule', schedule: id },
       leftMs,
       undefined,
@@ -82,6 +76,11 @@ export class Schedules {
     checkId(id)
     return await this.#session.publisher.command({ type, schedule: id }, this.#timeoutMs, undefined, signal)
   }
+}
+
+/** Waits until the cluster can pause schedules. Resolves with what is left of the timeout. */
+export function untilPausesApply({ machineVersion }: Session, timeoutMs: number, signal: Signal): Promise<number> {
+  return machineVersion.until(featureVersions.pausedSchedules, 'pauses of schedules', timeoutMs, signal)
 }
 
 function checkId(id: string): void {

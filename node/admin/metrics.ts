@@ -25,7 +25,14 @@ import { addFailingScripts, addRedisUsage } from './redis-metrics.ts'
 import { addRequests } from './request-metrics.ts'
 import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
-import type { BroadcastMetrics, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
+import type {
+  BroadcastMetrics,
+  MetricsSnapshot,
+  RaftMetrics,
+  ScheduleMetrics,
+  StorageMetrics,
+  TrafficMetrics,
+} from './source.ts'
 import { addStreamPages, addStreams } from './stream-metrics.ts'
 
 /** Histogram buckets for log syncs, in seconds. They range from a fast NVMe drive to a failing one. */
@@ -205,8 +212,9 @@ function addQuotas(registry: Registry, quotas: readonly QuotaInUse[]): void {
   addGauges(registry, 'meshmq_user_quota_used', 'Present use of each quota that is set', samples('used'))
 }
 
-function addSchedules(registry: Registry, { count, problems }: { count: number; problems: readonly string[] }): void {
+function addSchedules(registry: Registry, { count, paused, problems }: ScheduleMetrics): void {
   addGauge(registry, 'meshmq_schedules', 'Schedules of the cluster', count)
+  addGauge(registry, 'meshmq_schedules_paused', 'Schedules that somebody has paused', paused)
   addGauges(
     registry,
     'meshmq_schedules_with_problem',

@@ -314,7 +314,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
    */
   receivesOf?(queue: string): number
   readonly totals: Readonly<Totals>
-  readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
+  readonly schedules?: ScheduleMetrics
   readonly streams?: StreamsMetrics
   readonly links?: LinkSource
   readonly results?: ResultMetrics
@@ -363,4 +363,12 @@ export interface BroadcastMetrics {
   readonly missed: number
   readonly listeners: number
   readonly patterns: number
+}
+
+export interface ScheduleMetrics {
+  readonly count: number
+  /** How many somebody has paused. */
+  readonly paused: number
+  /** The kind of each schedule's problem. */
+  readonly problems: readonly string[]
 }

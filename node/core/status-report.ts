@@ -340,7 +340,11 @@ export class StatusReporter implements AdminSource, StatusReport {
     const { term, commitIndex, appliedIndex, role, elections, isVoter, firstIndex, checkpointIndex, doubt, peers } =
       raft
     const { bytes, made, installed, missingBodies, repairedBodies } = checkpointing.status
-    const schedules = { count: machine.schedules.count, problems: this.#scheduleProblems().map(({ kind }) => kind) }
+    const schedules = {
+      count: machine.schedules.count,
+      paused: machine.schedules.all().filter(({ isPaused }) => isPaused).length,
+      problems: this.#scheduleProblems().map(({ kind }) => kind),
+    }
     return {
       raft: [
         {

@@ -80,7 +80,7 @@ it('An exchange of a virtual host is declared, bound, published to and deleted',
   expect(await queue.stats()).toMatchObject({ ready: 1 })
 })
 
-it('A schedule is added, run and removed', async () => {
+it('A schedule is added, run, paused, resumed and removed', async () => {
   const client = await mesh.clientOf([url])
   await client.queue('reports').declare()
   const page = await openDashboard(url, 'schedules', phone)
@@ -99,6 +99,10 @@ it('A schedule is added, run and removed', async () => {
   await runAction(page, 'Run now')
   expect(await client.queue('reports').receive({ waitMs: 15_000 })).toMatchObject([{ body: 'sales' }])
   await sees(page, 'Last run')
+  await runAction(page, 'Pause')
+  expect(await client.getSchedule('yearly')).toMatchObject({ paused: true })
+  await runAction(page, 'Resume')
+  expect(await client.getSchedule('yearly')).not.toHaveProperty('paused')
   await runAction(page, 'Remove')
   expect(await client.schedules()).toMatchObject([{ id: 'sync' }])
 })

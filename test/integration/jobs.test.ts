@@ -158,4 +158,9 @@ it("A user reaches its own messages, dead letters and schedules, and no one else
   await root.admin.setUser('bob', { rights: { queues: ['bob.#'], manage: true } })
   await newBob.resumeSchedule('bob.daily')
   expect(await newBob.getSchedule('bob.daily')).toMatchObject({ owner: 'bob', dueAt: expect.any(Date) })
+
+  await newBob.pauseSchedule('bob.daily')
+  const headers = { authorization: `Bearer ${tokenOf('root')}` }
+  const metrics = async () => (await fetch(`${mesh.url('n1').replace('ws', 'http')}/metrics`, { headers })).text()
+  await eventually(async () => (await metrics()).includes('\nmeshmq_schedules_paused 1\n'))
 })

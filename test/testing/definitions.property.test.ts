@@ -121,6 +121,7 @@ const schedule = (name: string) =>
     one({ topic: 'z' }, { queue: 'a.dead' }),
     fc.record({ message: one('AAE=', 'AAI=') }),
     partial({ missed: one('last', 'all'), priority: one(1), owner: rarely('', one('a.ann', 'b-bob')) }),
+    partial({ paused: one(true, false) }),
   )
 
 const definitions = merged(

@@ -67,6 +67,35 @@ describe('a schedule', () => {
     await expect(client.pauseSchedule('other')).rejects.toMatchObject({ code: 'NotFound' })
   })
 
+  it('has its pause in definitions, which end it only if they say so or prune it', async () => {
+    const { admin } = client
+    await client.queue('ticks').declare()
+    await client.schedule('tick', every, { queue: 'ticks', body: 1, missed: 'all' })
+    const running = await admin.exportDefinitions()
+    await client.pauseSchedule('tick')
+    const paused = await admin.exportDefinitions()
+    expect(paused.schedules).toEqual([{ ...running.schedules![0], paused: true }])
+
+    await client.unschedule('tick')
+    await admin.importDefinitions(paused)
+    await admin.importDefinitions(running)
+    await mesh.advance(5 * MINUTE_MS)
+    expect(await client.getSchedule('tick')).toMatchObject({ paused: true, runs: 0 })
+
+    const resumed = { schedules: [{ ...running.schedules![0]!, paused: false }] }
+    const change = {
+      action: 'change',
+      kind: 'schedule',
+      name: 'tick',
+      fields: [{ field: 'paused', old: true, new: false }],
+    }
+    expect((await admin.diffDefinitions(resumed)).changes).toEqual([change])
+    expect((await admin.diffDefinitions(running, { prune: ['tick'] })).changes).toEqual([change])
+    await admin.importDefinitions(running, { prune: ['tick'] })
+    await mesh.advance(1.5 * MINUTE_MS)
+    expect(await bodiesIn('ticks')).toEqual([1])
+  })
+
   it('stays a problem after a run that reached nobody, until the next run', async () => {
     await client.schedule('tick', every, { topic: 'tick' })
     await mesh.advance(1.5 * MINUTE_MS)

@@ -40,6 +40,8 @@ export interface ScheduleDefinition extends ScheduleRule {
    * anywhere. Default: the user who sets the schedule. Only an admin may name another one.
    */
   readonly owner?: string
+  /** `true` pauses the schedule, and `false` ends a pause. Without it, a pause stays, unless an import prunes it. */
+  readonly paused?: boolean
 }
 
 /**

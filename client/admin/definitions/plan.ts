@@ -43,7 +43,7 @@ const unset: { readonly [Kind in DefinitionKind]?: Fields } = {
   exchange: { durable: true, autoDelete: false, internal: false, delayed: false, deduplicates: false },
   policy: { applyTo: 'all', priority: 0, amqpOnly: true },
   'operator policy': { applyTo: 'all', priority: 0, amqpOnly: true },
-  schedule: { timeZone: 'UTC', missed: 'last' },
+  schedule: { timeZone: 'UTC', missed: 'last', paused: false },
 }
 
 const SECRETS = /^(password$|scram$|tokens\.)/
@@ -172,7 +172,9 @@ class Planner {
     }
     if (kind === 'schedule' && this.#takesOverOrphan(row, present))
       fields.push({ field: 'orphaned', old: true, new: false })
-    const isSet = kind === 'schedule' && (fields.length > 0 || this.#cluster.forbidden.has(name))
+    // A schedule keeps its owner if only its pause changes.
+    const isSet =
+      kind === 'schedule' && (fields.some(({ field }) => field !== 'paused') || this.#cluster.forbidden.has(name))
     if (isSet && !('owner' in row.fields) && after.owner !== this.#user) {
       fields.push({ field: 'owner', old: after.owner ?? null, new: this.#user })
       after.owner = this.#user

@@ -92,8 +92,8 @@ export function* rowsOf(definitions: Definitions, context: readonly Definitions[
   }
   for (const item of schedules) {
     const { schedule: name, cron = null, everyMs = null, topic = null, queue = null, message, owner } = item
-    const { timeZone = 'UTC', missed = 'last', priority = null, ttlMs = null } = item
-    const fields = defined({ cron, timeZone, everyMs, topic, queue, message, missed, priority, ttlMs, owner })
+    const { timeZone = 'UTC', missed = 'last', priority = null, ttlMs = null, paused } = item
+    const fields = defined({ cron, timeZone, everyMs, topic, queue, message, missed, priority, ttlMs, owner, paused })
     yield { kind: 'schedule', name, item, fields, removal: { type: 'removeSchedule', schedule: name } }
   }
   for (const item of users) {

@@ -153,6 +153,7 @@ const schedule = {
   ...each(['schedule', 'cron', 'timeZone', 'topic', 'queue', 'message', 'owner'], string),
   ...each(['everyMs', 'priority', 'ttlMs'], integer),
   missed: oneOf(missedPolicies),
+  paused: boolean,
 }
 
 const virtualHostMetadata = {

@@ -26,6 +26,8 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const { state } = context
   const { owner = session.user } = fields
   if (typeof owner !== 'string') return invalid('the owner is not a string')
+  const paused = state.rules.keepsSchedules ? fields.paused : undefined
+  if (paused !== undefined && typeof paused !== 'boolean') return invalid('paused is not a boolean')
   const problem = scheduleDefinitionProblem(fields) ?? (owner === '' ? undefined : loginNameProblem('user', owner))
   if (problem !== undefined) return invalid(problem)
   const definition = storedDefinition(fields as unknown as ScheduleDefinition)
@@ -41,7 +43,12 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const staysAsItIs = isOrphan
     ? owner === known.formerOwner && state.users.get(owner) === undefined
     : isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))
-  if (staysAsItIs) return undefined
+  if (staysAsItIs) {
+    if (paused === undefined || paused === known!.isPaused) return undefined
+    const denial = denySchedule(state, session, known)
+    if (denial === undefined) replace(context, { ...withPause(state, known!, paused), revision: context.generateId() })
+    return denial
+  }
   const isAdded = owner === session.user && known?.owner !== owner
   const growth = owner === session.user ? bytesOf({ definition }) - (isAdded ? 0 : bytesOf(known)) : 0
   const rejection =
@@ -57,7 +64,8 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const counts = known ?? { id: revision, ...UNUSED }
   const unplanned = { isPlanned: false, dueMs: state.clockMs, fromMs: state.clockMs, firedMs: 0 }
   const times = known !== undefined && isSameRule(known.definition, definition) ? known : unplanned
-  replace(context, { ...counts, ...times, revision, definition, owner, formerOwner: '' })
+  const schedule = { ...counts, ...times, revision, definition, owner, formerOwner: '' }
+  replace(context, withPause(state, schedule, paused ?? schedule.isPaused))
   return undefined
 }
 
@@ -103,8 +111,8 @@ export function pauseSchedule(context: ApplyContext, session: Session, fields: F
 }
 
 /**
- * Ends a pause, whose runs are not made up for. If the schedule's owner was removed, the session's user takes it over.
- * Nobody chose that pause, so its runs count as missed.
+ * Ends a pause. If the schedule's owner was removed, the session's user takes it over. Nobody chose that kind of pause,
+ * so its runs count as missed.
  */
 export function resumeSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
@@ -120,10 +128,14 @@ export function resumeSchedule(context: ApplyContext, session: Session, fields: 
       quotaRejection(state, owner, 'scheduleBytes', bytesOf(known))
     if (rejection !== undefined) return rejection
   }
-  const { clockMs } = state
-  const times = known.isPaused && known.dueMs <= clockMs && { isPlanned: false, dueMs: clockMs, fromMs: clockMs }
-  replace(context, { ...known, ...times, revision: context.generateId(), owner, formerOwner: '', isPaused: false })
+  replace(context, { ...withPause(state, known, false), revision: context.generateId(), owner, formerOwner: '' })
   return undefined
+}
+
+/** The runs that fell due during a pause are not made up for, so its end has the leader plan the next one from now. */
+function withPause({ clockMs }: State, schedule: Schedule, isPaused: boolean): Schedule {
+  const skipsRuns = schedule.isPaused && !isPaused && schedule.dueMs <= clockMs
+  return { ...schedule, isPaused, ...(skipsRuns && { isPlanned: false, dueMs: clockMs, fromMs: clockMs }) }
 }
 
 export function runSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {

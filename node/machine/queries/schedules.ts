@@ -73,11 +73,11 @@ export function schedulesAfter({ schedules }: State, after: string): Schedule[] 
 export function definedSchedules(state: State, after: string): { rows: ScheduleDefinition[]; isLast: boolean } {
   const rows: ScheduleDefinition[] = []
   let characters = 0
-  for (const { definition, owner, formerOwner } of schedulesAfter(state, after)) {
+  for (const { definition, owner, formerOwner, isPaused } of schedulesAfter(state, after)) {
     if (characters >= PAGE_CHARS) return { rows, isLast: false }
     characters += ROW_CHARS + definition.message.length
     // An empty owner would let an imported copy run without any check of permissions.
-    rows.push({ ...definition, owner: formerOwner || owner })
+    rows.push({ ...definition, owner: formerOwner || owner, ...(isPaused && { paused: true }) })
   }
   return { rows, isLast: true }
 }

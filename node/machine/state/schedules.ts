@@ -7,8 +7,8 @@ import { queueDestination } from '../../../wire/model/destination.ts'
 import { base64Bytes, type MissedPolicy, type ScheduleDefinition } from '../../../wire/model/schedule.ts'
 import { Tally } from '../base/tally.ts'
 
-/** The stored form of a schedule's definition. Defaults are filled in. The owner and undefined fields are omitted. */
-export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
+/** The stored form of a schedule's definition, with defaults. It omits the owner, the pause and undefined fields. */
+export type StoredDefinition = Omit<ScheduleDefinition, 'owner' | 'paused'> & { readonly missed: MissedPolicy }
 
 /**
  * A stored schedule, which publishes a message at recurring times. The object is never changed, only replaced, so
@@ -33,7 +33,7 @@ export interface Schedule {
    * later user with the same name does not inherit it, and it does not run until somebody takes it over.
    */
   readonly formerOwner: string
-  /** True between `pauseSchedule` and `resumeSchedule`. Only requested runs happen meanwhile. */
+  /** True while somebody has paused the schedule. Only requested runs happen meanwhile. */
   readonly isPaused: boolean
   /** False until the leader has computed the first due time from the schedule's cron expression or interval. */
   readonly isPlanned: boolean

@@ -73,7 +73,7 @@ export function applyScheduleCommand(
 }
 
 function resume(model: ModelState, { user }: ModelSession, known: ModelSchedule): CommandResult | undefined {
-  const { definition, formerOwner, isPaused, dueMs } = known
+  const { definition, formerOwner, isPaused } = known
   if (formerOwner !== '') {
     if (!mayPublish(model, { definition, owner: user })) return rejected('Forbidden')
     const bytes = Buffer.byteLength(definition.message, 'base64')
@@ -81,16 +81,21 @@ function resume(model: ModelState, { user }: ModelSession, known: ModelSchedule)
       return rejected('LimitExceeded')
     known.owner = user
   } else if (!isPaused) return undefined
-  if (isPaused && dueMs <= model.clockMs)
-    Object.assign(known, { isPlanned: false, dueMs: model.clockMs, fromMs: model.clockMs })
-  change(model, known, { revision: model.generatedId(), formerOwner: '', isPaused: false })
+  setPaused(model, known, false)
+  change(model, known, { revision: model.generatedId(), formerOwner: '' })
   return undefined
+}
+
+function setPaused({ clockMs }: ModelState, schedule: ModelSchedule, isPaused: boolean): void {
+  if (schedule.isPaused && !isPaused && schedule.dueMs <= clockMs)
+    Object.assign(schedule, { isPlanned: false, dueMs: clockMs, fromMs: clockMs })
+  schedule.isPaused = isPaused
 }
 
 function set(
   model: ModelState,
   session: ModelSession,
-  { type: _type, owner: named, ...given }: Extract<Command, { type: 'setSchedule' }>,
+  { type: _type, owner: named, paused, ...given }: Extract<Command, { type: 'setSchedule' }>,
   known: ModelSchedule | undefined,
   mayChange: boolean,
 ): CommandResult | undefined {
@@ -106,9 +111,15 @@ function set(
   const textOf = (fields: object) => JSON.stringify(Object.entries(fields).sort())
   const isSame = known !== undefined && textOf(known.definition) === textOf(definition)
   const isOrphan = isSame && known.formerOwner !== ''
-  if (isOrphan && owner === known.formerOwner && !model.users.some(({ name }) => name === owner)) return undefined
-  if (isSame && !isOrphan && (known.owner === owner || (named === undefined && mayPublish(model, known))))
-    return undefined
+  const isPaused = (model.machineVersion >= 10 ? paused : undefined) ?? known?.isPaused ?? false
+  const staysOrphan = isOrphan && owner === known.formerOwner && !model.users.some(({ name }) => name === owner)
+  const keepsOwner = isSame && !isOrphan && (known.owner === owner || (named === undefined && mayPublish(model, known)))
+  if (staysOrphan || keepsOwner) {
+    if (isPaused === known!.isPaused) return undefined
+    if (!mayChange) return rejected('Forbidden')
+    setPaused(model, known!, isPaused)
+    return void change(model, known!, { revision: model.generatedId() })
+  }
   if (!mayChange && !isOrphan) return rejected('Forbidden')
   if (queue !== undefined && (model.queueNamed(queue)?.group ?? model.streamNamed(queue)))
     return rejected('Precondition')
@@ -141,6 +152,7 @@ function set(
     formerOwner: '',
     ...(ruleOf(row.definition) !== ruleOf(definition) && unplanned),
   })
+  setPaused(model, row, isPaused)
   return undefined
 }
 

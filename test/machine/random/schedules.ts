@@ -30,12 +30,14 @@ export const scheduleRows: Rows<Extract<ControlCommand, { readonly type: `${stri
       priority: random.maybe(0.3, 0, 7),
       ttlMs: random.maybe(0.3, 0, 90),
       owner: random.maybe(0.2, '', 'ann', 'bob'),
+      paused: random.maybe(0.25, true, false),
     }
     // The same call again, or one that changes only the message.
     const known = random.maybe(0.4, ...model.schedules)?.definition
     if (known === undefined) return drawn
     const absent = Object.fromEntries(Object.keys(drawn).map((name) => [name, undefined]))
-    return { ...drawn, ...absent, ...known, owner: drawn.owner, ...random.maybe(0.3, { message: drawn.message }) }
+    const { owner, paused, message } = drawn
+    return { ...drawn, ...absent, ...known, owner, paused, ...random.maybe(0.3, { message }) }
   },
   removeSchedule: (draw) => ({ schedule: idOf(draw) }),
   runSchedule: (draw) => ({ schedule: idOf(draw) }),
