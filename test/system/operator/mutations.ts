@@ -1,5 +1,6 @@
 /** The bugs that the simulated operator must detect. They are applied to a bundle, never to the sources. */
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
+import { ignoreDeadlines } from '../purger.ts'
 
 const FOLDER = 'node/bucket/claims/folder.ts'
 const NOTICES = 'node/bucket/claims/notices.ts'
@@ -180,4 +181,5 @@ export const mutations: readonly Mutation[] = [
     'job.isCancelled = true',
     'job.isCancelled = false',
   ]),
+  ignoreDeadlines,
 ]

@@ -7,6 +7,7 @@ import { failureOf, type RunOptions, type RunResult } from '../../simulation/res
 import { drawDistance, SERVES_AT_A_DISTANCE, writeAndRead } from '../distance.ts'
 import { simulatePlatform } from '../protocols/platform.ts'
 import { withAdapters } from '../protocols/programs.ts'
+import { abandonPurge } from '../purger.ts'
 import { audit, checkStreams, untilOffloaded } from './audit.ts'
 import {
   damageBeforeEviction,
@@ -106,6 +107,9 @@ async function operate(world: World): Promise<void> {
   if (world.random.chance(0.4)) await operateFlows(world)
   // `damageObject` draws this case too, but in only one of some thousand runs.
   if (settings.isLarge) await damageBeforeEviction(world).then(() => audit(world, world.production))
+  const { production: site } = world
+  const cluster = { network: site.network, nodes: site.nodes, random: world.random }
+  await world.calmly(site, () => world.retry(SUCCEEDS, () => abandonPurge(cluster, () => site.process())))
 }
 
 async function auditAll(world: World): Promise<void> {

@@ -2,6 +2,7 @@
 import type { Rules } from '../../../node/machine/base/rules.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
+import { ignoreDeadlines } from '../purger.ts'
 
 /** Moves a rule of machine version 6 to another version. */
 function ruleFrom(version: number, rule: keyof Rules): Patch {
@@ -72,4 +73,5 @@ export const mutations: readonly Mutation[] = [
     'this.proposer.holdTime(isStalled)',
     '',
   ]),
+  ignoreDeadlines,
 ]

@@ -22,6 +22,7 @@ import { nameSharer } from './new-names.ts'
 import { checkClaim, linkRunner, offloadingWriter } from './offloading.ts'
 import { simulatePlatform } from './platform.ts'
 import { installationsWithAdapters } from './programs.ts'
+import { purgeTrial } from './purge.ts'
 import { redisExpirer, redisMember, redisScripter, redisWorker, redisWriter } from './redis.ts'
 import { actorOf } from './role.ts'
 import { deadLetterWriter, sdkWorker, sdkWriter } from './sdk.ts'
@@ -111,9 +112,10 @@ export async function runProtocolSeed(
     async check(cluster) {
       await checkClaim(store, history, cluster)
       await audit(history, cluster)
-      if (seed % STALL_TRIAL_SEEDS !== 1 || !cluster.shared.isUpgraded()) return
+      if (!cluster.shared.isUpgraded()) return
       // In every other trial the leader is the fastest node, which is the hardest case for locks.
-      await stallTrial(history, cluster, seed % (2 * STALL_TRIAL_SEEDS) === 1)
+      if (seed % STALL_TRIAL_SEEDS === 1) await stallTrial(history, cluster, seed % (2 * STALL_TRIAL_SEEDS) === 1)
+      await purgeTrial(cluster)
     },
   })
   history.counts.offloadedSegments = store.segmentKeys.length
