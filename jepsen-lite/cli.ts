@@ -11,7 +11,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander'
-import { readTextFile } from '../node/base/text-file.ts'
+import { MeshError } from '../wire/errors.ts'
 import { networks } from './cluster/networks.ts'
 import { PortError } from './cluster/ports.ts'
 import { nemeses } from './nemeses/index.ts'
@@ -77,7 +77,7 @@ export async function runCli(args: readonly string[], name: string): Promise<num
     return exitCode
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return 0
-    const isMisuse = error instanceof UsageError || error instanceof CommanderError || error instanceof PortError
+    const isMisuse = [UsageError, CommanderError, PortError, MeshError].some((kind) => error instanceof kind)
     const text = isMisuse || !(error instanceof Error) ? String((error as Error).message ?? error) : error.stack
     process.stderr.write(`${name}: ${text?.replace(/^error: /, '')}\n`)
     return UNKNOWN
@@ -214,8 +214,6 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
   } = cliOptions
   if (run !== undefined && check === undefined) throw new UsageError('--run needs --check, which decides the verdict')
   if (run === undefined && check !== undefined) throw new UsageError('--check needs --run')
-  const file = config === undefined ? {} : parseObject(config, readTextFile(config))
-  const inline = nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions)
   return {
     workload,
     nemesis,
@@ -225,7 +223,8 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     sizes,
     bin: path.resolve(bin),
     network,
-    nodeOptions: { ...file, ...inline },
+    nodeOptions: nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions),
+    config,
     embedded,
     port,
     ...(run && check && { application: { run, check } }),

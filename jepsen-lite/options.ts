@@ -2,6 +2,7 @@
  * The options of a run, with their defaults. They are checked before anything is started. Wrong usage is reported in
  * one sentence (UsageError).
  */
+import { readConfigFile } from '../node/cli/io/config-file.ts'
 import { workloads as applicationWorkloads } from './application/probe.ts'
 import { networks as allNetworks, type NetworkKind } from './cluster/networks.ts'
 import type { Nemesis } from './nemesis.ts'
@@ -32,6 +33,7 @@ export interface GivenOptions extends Pick<RunSettings, 'port' | 'embedded' | 'a
   /** The name of the kind of network. Default: proxies. */
   readonly network?: string
   readonly nodeOptions: Readonly<Record<string, unknown>>
+  readonly config?: string | undefined
 }
 
 export interface Catalogue {
@@ -48,6 +50,8 @@ export interface RunOptions {
   readonly nemeses: readonly Nemesis[]
   /** The nemeses that `all` or `mix` had to leave out. */
   readonly unavailable: readonly { readonly name: string; readonly why: string }[]
+  /** The node settings in the file `settings.config`. */
+  readonly fileOptions?: Readonly<Record<string, unknown>>
 }
 
 /** `--nemesis mix` picks only a few nemeses, so that each injects several faults in a minute. */
@@ -89,7 +93,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     given.nemesis === 'mix'
       ? drawMix(await availableOf(nemeses, why), workload, seeded(given.seed, 'mix'))
       : await chooseNemeses(given.nemesis, nemeses, why)
-  const { seconds, seed, nodes, bin, nodeOptions } = given
+  const { seconds, seed, nodes, bin, nodeOptions, config } = given
   const settings: RunSettings = {
     workload: workload.name,
     nemeses: chosen.map(({ name }) => name),
@@ -102,6 +106,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     bin,
     network: network.name,
     nodeOptions,
+    ...(config !== undefined && { config }),
     ...(port !== undefined && { port }),
     ...(embedded && { embedded }),
     ...(application && { application }),
@@ -109,7 +114,8 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
   const candidates = given.nemesis === 'all' || given.nemesis === 'mix' ? nemeses : []
   const reasons = await Promise.all(candidates.map(why))
   const unavailable = candidates.flatMap(({ name }, i) => (reasons[i] === undefined ? [] : [{ name, why: reasons[i] }]))
-  return { settings, workload, nemeses: chosen, unavailable }
+  const fileOptions = config === undefined ? {} : readConfigFile(config)
+  return { settings, workload, nemeses: chosen, unavailable, fileOptions }
 }
 
 /** Why the nemesis cannot run on this machine and network, with these nodes; undefined if it can. */

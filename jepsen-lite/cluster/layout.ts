@@ -83,7 +83,8 @@ export function nodeFiles(root: string, id: string) {
   return {
     id,
     dataDir: path.join(root, 'data', id),
-    config: path.join(root, `${id}.json`),
+    // It may hold secrets, so it is not among the reports.
+    config: path.join(root, 'data', `${id}.json`),
     log: path.join(root, `${id}.log`),
     journal: path.join(root, 'journal', id),
   }

@@ -9,7 +9,7 @@ import { ownBin } from '../run/versions.ts'
  */
 export function commandOf(settings: RunSettings): string {
   const { workload, nemeses, seconds, seed, nodes, concurrency, rate, sizes, bin, network, nodeOptions } = settings
-  const { application, embedded, port } = settings
+  const { application, embedded, port, config } = settings
   const options: [string, string | number][] = application
     ? [...application.run.map((command): [string, string] => ['run', command]), ['check', application.check]]
     : [['workload', workload]]
@@ -18,6 +18,7 @@ export function commandOf(settings: RunSettings): string {
   options.push(['network', network])
   if (port !== undefined) options.push(['port', port])
   if (bin !== ownBin()) options.push(['bin', bin])
+  if (config !== undefined) options.push(['config', config])
   if (Object.keys(nodeOptions).length > 0) options.push(['node-options', JSON.stringify(nodeOptions)])
   const words = options.map(([name, value]) => `--${name} ${shellWord(String(value))}`)
   return ['npx meshmq chaos', ...(embedded ? ['--embedded'] : []), ...words].join(' ')

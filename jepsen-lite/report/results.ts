@@ -68,7 +68,7 @@ results.json   verdict, anomalies, counts, settings, seed, versions, faults, fig
 history.jsonl  every event as a line of JSON
 history.edn    the same events as Jepsen's operation maps
 *.log          the output of the nodes, and of your commands
-data/          the nodes' directories at the end, unless the run was valid
+data/          the nodes' directories and settings, secrets included, unless the run was valid
 `
 }
 

@@ -27,6 +27,8 @@ export interface RunSettings {
   readonly network: NetworkKind['name']
   /** The user's node settings, merged into the configuration of each node. */
   readonly nodeOptions: Readonly<Record<string, unknown>>
+  /** The file with further node settings. Only its path is reported, since it may hold secrets. */
+  readonly config?: string
   /** The first of the run's ports. Default: any free ones. */
   readonly port?: number
   /** Whether each node runs in a service, together with its clients. */

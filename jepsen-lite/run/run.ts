@@ -320,7 +320,12 @@ class Run {
       ...launchOf(nemeses.map((nemesis) => nemesis.launch ?? {})),
       ...(workload.usesBucket && { objectStore: true }),
     }
-    const nodeOptions = { ...launch.nodeOptions, ...workload.nodeOptions, ...settings.nodeOptions }
+    const nodeOptions = {
+      ...launch.nodeOptions,
+      ...workload.nodeOptions,
+      ...this.#options.fileOptions,
+      ...settings.nodeOptions,
+    }
     const { folder } = this.#hooks
     const place = { folder, network, basePort: port, hasAdapterProxies: application !== undefined }
     return { nodes, bin, embedded, ...place, launch, nodeOptions, random: this.#random.fork('cluster') }

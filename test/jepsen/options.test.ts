@@ -1,8 +1,12 @@
-import { describe, expect, it } from 'vitest'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import type { NetworkKind } from '../../jepsen-lite/cluster/networks.ts'
 import { nemeses } from '../../jepsen-lite/nemeses/index.ts'
 import type { Nemesis } from '../../jepsen-lite/nemesis.ts'
 import { type GivenOptions, runOptionsOf, UsageError } from '../../jepsen-lite/options.ts'
+import { commandOf } from '../../jepsen-lite/report/command.ts'
 import { workloads } from '../../jepsen-lite/workloads/index.ts'
 
 function nemesis(name: string, why?: string): Nemesis {
@@ -42,6 +46,17 @@ const namesOf = async (nemesis: string, seed = 7) =>
   (await runOptionsOf({ ...given, nemesis, seed }, catalogue)).settings.nemeses
 
 describe('the options of a run', () => {
+  it('read --config as a node does, and report only its path', async () => {
+    const folder = mkdtempSync(path.join(tmpdir(), 'meshmq-options-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const config = path.join(folder, 'node.json')
+    writeFileSync(config, '{ "tokens": "hidden1,hidden2" }')
+    const { settings, fileOptions } = await runOptionsOf({ ...given, config }, catalogue)
+    expect(fileOptions).toEqual({ tokens: expect.arrayContaining(['hidden1', 'hidden2']) })
+    expect(commandOf(settings)).toMatch(/--config \S*node\.json/)
+    expect(JSON.stringify(settings)).not.toContain('hidden')
+  })
+
   it('take concurrency and rate from the workload unless they are given', async () => {
     const [queue] = workloads
     const { settings, workload } = await runOptionsOf(given, catalogue)

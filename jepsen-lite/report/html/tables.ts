@@ -115,7 +115,7 @@ export function settingsTable({ settings, versions, startedAt, nodes }: RunResul
     ['processes', count(settings.concurrency)],
     ['rate', settings.rate === 0 ? 'as fast as possible' : `${count(settings.rate)} operations per second`],
     ['sizes', settings.sizes],
-    ["the user's node settings", JSON.stringify(settings.nodeOptions)],
+    ["the user's node settings", `${settings.config ?? ''} ${JSON.stringify(settings.nodeOptions)}`.trim()],
     ['program', settings.bin],
     ['network', settings.network],
     ['nodes run', settings.embedded ? 'embedded in services' : 'standalone'],

@@ -32,7 +32,7 @@ afterAll(async () => {
 })
 
 function configOf(node: string): Record<string, unknown> & { cluster: Record<string, string> } {
-  return JSON.parse(readFileSync(path.join(folder, `${node}.json`), 'utf8'))
+  return JSON.parse(readFileSync(path.join(folder, 'data', `${node}.json`), 'utf8'))
 }
 
 /** The URL of the node itself, not of a proxy. */
