@@ -120,8 +120,10 @@ export class Broadcaster {
     const processing = isReadable ? this.#context.telemetry?.process(message, undefined) : undefined
     const task = this.tasks.begin(processing?.trace ?? (isReadable ? traceOf(message) : undefined))
     const run = async () => {
-      if (schema !== undefined) await message.validate(schema, `the broadcast on '${message.topic}'`)
-      if (schema !== undefined && message.problem !== undefined) throw message.problem
+      if (schema !== undefined) {
+        await message.validate(schema, `the broadcast on '${message.topic}'`)
+        if (message.problem !== undefined) throw message.problem
+      }
       await runIsolated(task, handler, message)
     }
     try {

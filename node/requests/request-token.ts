@@ -11,7 +11,8 @@ export interface RequestAddress {
 }
 
 export function writeToken({ node, requester, request, nonce }: RequestAddress): string {
-  return `${requester}:${request}:${nonce}:${node}`
+  // V8 prints a large number as a float, which takes twice as long.
+  return `${requester}:${request}:${BigInt(nonce)}:${node}`
 }
 
 const DIGITS_MAX = 16

@@ -7,6 +7,11 @@ export const serviceMutations: readonly Mutation[] = [
     '      this.#failure = failure\n      this.#wake()\n',
     '      if (this.#received === 0) this.#failure = failure\n      this.#wake()\n',
   ]),
+  mutate('take a part of a stream after a gap', 'a stream has no gap or repeat', [
+    'client/request/stream-receiver.ts',
+    '    if (first > this.#received) {\n',
+    '    if (first > this.#received && chunks.length === 0) {\n',
+  ]),
   mutate('try another responder after a handler has thrown', 'a request runs at most once', [
     'node/requests/requests.ts',
     '    if (!reply.unseen) {\n',
