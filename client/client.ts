@@ -51,7 +51,7 @@ export interface UsageOptions extends CallOptions {
 
 /** Options of `client.drain`. */
 export interface DrainOptions {
-  /** How long to wait for running handlers, and then for pending outcomes, in milliseconds. Default 30,000. */
+  /** How long to wait for running handlers and pending outcomes together, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -611,12 +611,13 @@ export class Client implements AsyncDisposable {
   async #drain(timeoutMs: number): Promise<DrainReport> {
     if (this.#session.phase === 'open') this.#session.phase = 'draining'
     const { subscriptions, receives, responders } = this.#session
+    const untilMs = this.#clock.now() + timeoutMs
     const counts = await Promise.all([
       ...[...subscriptions].map((subscription) => subscription.finish(timeoutMs)),
       receives.finish(timeoutMs),
       responders.drain(timeoutMs),
     ])
-    await within(this.#clock, timeoutMs, this.#outcomes())
+    await within(this.#clock, Math.max(0, untilMs - this.#clock.now()), this.#outcomes())
     return { unfinished: counts.reduce((sum, count) => sum + count, 0) }
   }
 

@@ -457,7 +457,12 @@ export class Node {
 
   #connectTo(gateway: { adopt(socket: FrameSocket): void }, options: Omit<ConnectOptions, 'servers'>): Promise<Client> {
     const byDefault = options.user === undefined ? { token: this.#ownToken } : {}
-    return connectWith(inProcessSockets(gateway), { servers: this.url, ...byDefault, ...options })
+    const open = inProcessSockets(gateway)
+    const openUnlessStopped: typeof open = (url, handlers) => {
+      if (this.#stopped !== undefined) throw new MeshError('Closed', 'the node is stopped')
+      return open(url, handlers)
+    }
+    return connectWith(openUnlessStopped, { servers: this.url, ...byDefault, ...options })
   }
 
   /** Drains the clients, leaves the mesh and closes the log. Idempotent. */

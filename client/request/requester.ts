@@ -303,9 +303,14 @@ export class Requester {
     for (const row of requests) {
       const waiting = this.#waiting.get(row[0])
       if (waiting === undefined) continue
+      // The responder gets the time that is left, which is less after an outage or a blocked event loop.
+      const leftMs = Math.ceil(waiting.deadlineMs - nowMs)
+      if (leftMs <= 0) {
+        const text = `${describe(waiting)}: the timeout passed before it could be sent`
+        this.#reject(row[0], new MeshError('Timeout', text, { outcome: 'not-applied' }))
+        continue
+      }
       waiting.isSent = true
-      // The responder gets the time that is left, which is less after an outage.
-      const leftMs = Math.max(1, Math.ceil(waiting.deadlineMs - nowMs))
       pending.push(row[2] - leftMs < AGED_MS ? row : (row.with(2, leftMs) as unknown as RequestItem))
     }
     for (const rows of splitIntoFrames(pending, requestBytes)) send(encodeRowFrame(FrameKind.request, rows))

@@ -6,6 +6,7 @@
  * The CLI reads files, the environment and arguments, and passes the result as one object.
  */
 
+import { resolve } from 'node:path'
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
@@ -382,7 +383,11 @@ const dialableUrl = z
 const schema = z.strictObject({
   id: name('node id'),
   listen: hostPort,
-  dataDir: z.string().min(1),
+  // A service may change its working directory later.
+  dataDir: z
+    .string()
+    .min(1)
+    .transform((given) => resolve(given)),
   cluster: z.record(name('node id'), z.string().transform(memberUrl)).optional(),
   join: z.array(dialableUrl, { error: "must be a list of URLs, such as ['ws://10.0.0.1:7101']" }).max(64).default([]),
   advertise: dialableUrl.optional(),
@@ -426,7 +431,9 @@ const schema = z.strictObject({
   trailingLogBytesMax: bytes(0).default(256 * MIB),
   segmentBytes: bytes(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX).default(32 * MIB),
   diskReserveBytes: bytes(0).optional(),
-  heapBudgetBytes: bytes(0).default(0),
+  heapBudgetBytes: bytes(0)
+    .refine((value) => value === 0 || value >= MIB, 'must be 0 or at least 1 MiB, in bytes')
+    .default(0),
   queueSeriesMax: z.int().min(0).max(100_000).default(1_000),
   machineVersionMax: z
     .int()

@@ -300,7 +300,7 @@ function levelOf(share: number, previous: MemoryLevel): MemoryLevel {
  */
 function tooSmallText(limitBytes: number, stateBytes: number): string {
   const neededMib = 128 * Math.ceil(stateBytes / (WATERMARKS.high - MARGIN) / (128 * MIB))
-  return `the state of the cluster does not fit into this node's heap of ${mibOf(limitBytes)} MiB: start the node with NODE_OPTIONS=--max-old-space-size=${neededMib} or more`
+  return `the state of the cluster does not fit into this node's heap of ${mibOf(limitBytes)} MiB: start the node with NODE_OPTIONS=--max-old-space-size=${neededMib} or more, and raise its heapBudgetBytes if that is set`
 }
 
 function mibOf(bytes: number): number {

@@ -439,7 +439,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       this.#goodTopic = topic
     }
     if (!session.may('publish', topic)) return ['Forbidden', missingPermission(session.user.name, 'publish', topic)]
-    if (session.congested) return ['Overloaded', 'the client reads too slowly']
+    if (!session.hasRoomForRequests) return ['Overloaded', 'the client reads too slowly']
     return undefined
   }
 

@@ -50,16 +50,16 @@ export class Responders {
    */
   deliver(origin: string, request: PeerRequest): void {
     const { requester, nonce, responder, epoch, topic, message } = request
-    const { picker, clock, gateway, machine, node, out, requests, parked } = this.#options
+    const { picker, clock, gateway, machine, node, out, parked } = this.#options
     const session = gateway.session(responder)
     // A client whose responder for a topic was cancelled gets no more requests on that topic.
     if (session?.acceptsRequests && picker.responds(responder, topic)) {
+      if (!session.hasRoomForRequests) return this.#refuse(origin, request, true)
       const token = writeToken({ node: origin, requester, request: request.request, nonce })
       session.requested([token, topic, message, request.leftMs, request.listener, request.caller, request.windowBytes])
       return
     }
-    const refuse = () =>
-      requests.reply(origin, { requester, request: request.request, nonce, message: null, unseen: true })
+    const refuse = () => this.#refuse(origin, request)
     const at = machine.sessions.get(responder)?.attachment
     if (machine.appliedIndex < entryIndexOf(epoch)) {
       const expiresMs = clock.now() + this.#options.peerTimeoutMs
@@ -68,6 +68,10 @@ export class Responders {
     } else if (at !== undefined && at.epoch > epoch && at.node !== node) {
       out.request(at.node, { ...request, origin, epoch: at.epoch })
     } else refuse()
+  }
+
+  #refuse(origin: string, { requester, request, nonce }: RequestAddress | PeerRequest, busy = false): void {
+    this.#options.requests.reply(origin, { requester, request, nonce, message: null, unseen: true, busy })
   }
 
   /** Passes a requester's feedback to its responder, wherever that is attached now or in a moment. */
@@ -97,8 +101,8 @@ export class Responders {
   /** Has the requesters' nodes pick another responder for requests that a closed socket never delivered. */
   unseen(items: readonly RequestedItem[]): void {
     for (const [token] of items) {
-      const { node, requester, request, nonce } = readToken(token)!
-      this.#options.requests.reply(node, { requester, request, nonce, message: null, unseen: true })
+      const address = readToken(token)!
+      this.#refuse(address.node, address)
     }
   }
 }

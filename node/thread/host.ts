@@ -76,6 +76,7 @@ class NodeThread {
   }
 
   readonly openSocket: OpenSocket = (_, handlers) => {
+    if (this.#end !== undefined) throw stoppedError()
     const [own, nodes] = portEnds()
     const port = new FramePort(own, (frame) => handlers.onFrame(frame))
     this.#ports.add(port)
@@ -83,8 +84,7 @@ class NodeThread {
       this.#ports.delete(port)
       handlers.onClose('the node closed the socket')
     })
-    if (this.#end === undefined) this.#worker.postMessage({ type: 'connect', end: nodes }, [nodes.port])
-    else port.close()
+    this.#worker.postMessage({ type: 'connect', end: nodes }, [nodes.port])
     nextTick(() => port.open && handlers.onOpen())
     const close = () => port.close()
     return { isInProcess: true, send: (frame) => port.send(frame), flush: port.flush, soon, close, terminate: close }
@@ -179,11 +179,15 @@ class NodeThread {
     setImmediate(() => {
       for (const port of this.#ports) port.close()
     })
-    this.#calls.end(this.#failure ?? new MeshError('Closed', 'the node is stopped'))
+    this.#calls.end(this.#failure ?? stoppedError())
     if (!this.#hasStarted) this.started.reject(this.#end.error ?? this.#failure)
     else if (this.#failure !== undefined) this.failed.reject(this.#failure)
     this.#exited.resolve()
   }
+}
+
+function stoppedError(): MeshError {
+  return new MeshError('Closed', 'the node is stopped')
 }
 
 function crashOf(error: unknown): unknown {

@@ -67,5 +67,7 @@ function missing(file: string): MeshError {
 function withoutPreloads(): WorkerOptions {
   if (process.versions.pnp !== undefined) return {}
   const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ').match(INHERITED_FLAGS) ?? []
-  return { execArgv: [], env: { ...process.env, NODE_OPTIONS: flags.join(' ') } }
+  // The node's use of `vm.measureMemory` does not concern the service.
+  const options = [...flags, '--disable-warning=ExperimentalWarning'].join(' ')
+  return { execArgv: [], env: { ...process.env, NODE_OPTIONS: options } }
 }

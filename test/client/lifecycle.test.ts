@@ -90,6 +90,19 @@ describe('draining', () => {
     expect(got.filter(({ topic }) => topic !== 'b').map(({ signal }) => signal.aborted)).toEqual([true, true])
   })
 
+  it('has one deadline for handlers and outcomes', async () => {
+    const { node, clock, client } = await connected()
+    const responding = client.respond('b', () => new Promise(() => {}))
+    await clock.settle()
+    await responding
+    node.socket.say(FrameKind.requested, [['t', 'b', encodeMessage(1, undefined)]])
+    node.auto.confirm = false
+    watched(client.publish('a', 1))
+    const draining = watched(client.drain({ timeoutMs: 400 }))
+    await clock.advance(400)
+    expect(draining.value).toEqual({ unfinished: 1 })
+  })
+
   it('keeps extending the messages that are handled meanwhile', async () => {
     const { node, clock, client } = await connected()
     const subscribing = client.subscribe('orders.*', () => new Promise(() => {}), {

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { MEMBERS_MAX } from '../../node/config/cluster-size.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
@@ -36,7 +37,7 @@ describe('parseNodeOptions', () => {
       issuers: {},
       id: 'n1',
       listen: { host: '127.0.0.1', port: 7101 },
-      dataDir: './data/n1',
+      dataDir: path.join(process.cwd(), 'data', 'n1'),
       cluster: three,
       clusterName: 'meshmq',
       secret: 'meshmq-loopback',
@@ -109,6 +110,7 @@ describe('parseNodeOptions', () => {
     ['no id', { ...valid, id: undefined }, /^id: /],
     ['an id with a slash', { ...valid, id: '../n1' }, /^id: must be a node id/],
     ['a listen address without a port', { ...valid, listen: '127.0.0.1' }, /^listen: must be host:port/],
+    ['a heap budget that was meant as MiB', { ...valid, heapBudgetBytes: 512 }, /^heapBudgetBytes: .* in bytes/],
     ['an empty data directory', { ...valid, dataDir: '' }, /^dataDir: /],
     ['a cluster that is a list', { ...valid, cluster: ['ws://127.0.0.1:7101'] }, /^cluster: /],
     ['neither cluster nor join', { ...valid, cluster: undefined }, /^cluster: must be given, or else join/],

@@ -50,6 +50,12 @@ it('a publish fails at its deadline', async () => {
   await expect(hosts[0]!.publish('orders.new', 1, { timeoutMs: 10 })).rejects.toMatchObject({ code: 'NoQuorum' })
 })
 
+it('a request whose timeout passes while its host computes is not sent', async () => {
+  const request = hosts[0]!.request('own', 0, { timeoutMs: 1 })
+  for (const untilMs = performance.now() + 2; performance.now() < untilMs; );
+  await expect(request).rejects.toMatchObject({ code: 'Timeout', outcome: 'not-applied' })
+})
+
 it('an idle host drains and closes without waiting for its timeouts', async () => {
   expect(await hosts[1]!.drain({ timeoutMs: HOUR_MS })).toEqual({ unfinished: 0 })
   await hosts[1]!.close({ timeoutMs: HOUR_MS })

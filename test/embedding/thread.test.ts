@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { closeSync, open, openSync, readdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type Client, MeshError } from '../../client/index.ts'
+import type { Client } from '../../client/index.ts'
 import { type MeshNode, type NodeOptions, startNode } from '../../node/index.ts'
 import { IdentityError } from '../../node/storage/errors.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
@@ -110,8 +110,16 @@ it("disconnects a hung host's clients, which come back, and serves nothing after
   await Promise.all([node.stop(), node.stop()])
   expect(node.status()).toMatchObject({ node: 'n1', sessions: 0 })
   await expect(node.ready()).rejects.toMatchObject({ code: 'Closed' })
-  await expect(node.connect({ logger: false, reconnect: false })).rejects.toBeInstanceOf(MeshError)
   await (await mesh.startNode('n1', { thread: false })).ready()
+})
+
+it.each([true, false])('closes its clients when it has stopped, with thread: %s', async (thread) => {
+  const { mesh, node } = await startAlone({ thread })
+  closeAfterTest(mesh)
+  const client = closeAfterTest(await node.connect({ logger: false, publishTimeoutMs: 2_000 }))
+  await node.stop()
+  await expect(client.queue('q').send(1)).rejects.toMatchObject({ code: 'Closed' })
+  await expect(node.connect({ logger: false })).rejects.toMatchObject({ code: 'Closed' })
 })
 
 it('raises the memory alarm by default, and rejects `failed` when its disk fails', async () => {

@@ -274,10 +274,21 @@ describe('requests that wait', () => {
 
   it('fail with Overloaded while their requester does not read, and reach no responder', async () => {
     const { nodes, requester, responder } = pair()
-    nodes.sessions.get(requester.session)!.socket.bufferedBytes = 1_000_000_001
+    nodes.sessions.get(requester.session)!.socket.bufferedBytes = 2_000_000_001
     nodes.ask(requester, 1, 'a')
     expect(await nodes.replied(requester)).toEqual([[1, null, 'Overloaded', expect.any(String)]])
     expect(await nodes.requested(responder)).toEqual([])
+  })
+
+  it('reach a responder whose buffer others have filled, and fail with Overloaded at twice its size', async () => {
+    const { nodes, requester, responder } = pair()
+    const { socket } = nodes.sessions.get(responder.session)!
+    socket.bufferedBytes = 1_000_000_001
+    nodes.ask(requester, 1, 'a')
+    expect(await nodes.requested(responder)).toHaveLength(1)
+    socket.bufferedBytes = 2_000_000_001
+    nodes.ask(requester, 2, 'a')
+    expect(await nodes.replied(requester)).toEqual([[2, null, 'Overloaded', expect.any(String)]])
   })
 
   it('fail at once if their replies would make the node disconnect the requester', async () => {

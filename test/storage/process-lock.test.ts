@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtemp, rm, symlink } from 'node:fs/promises'
+import { mkdtemp, open as openFile, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -51,6 +51,13 @@ describe('a store stays locked against other processes after refusing a second o
     expect(otherProcess()).toBe('LEVEL_LOCKED')
     await store!.close()
     expect(otherProcess()).toBe('opened')
+  })
+
+  test('but a descriptor without its lock, as a child process inherits it, is no opener', async () => {
+    await (await open()).close()
+    const inherited = await openFile(join(directory, 'LOCK'))
+    store = await open().finally(() => inherited.close())
+    await expect(open()).rejects.toMatchObject({ code: 'DirectoryInUse' })
   })
 
   test('at the same moment', async () => {

@@ -3,13 +3,12 @@
  * releases such a lock when the process closes any descriptor of the file. So LevelDB's own refusal of a second opener
  * would let other processes in. Under another path to the same file, LevelDB would not even refuse.
  */
-import { readdir, realpath, stat } from 'node:fs/promises'
+import { readdir, readFile, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { IdentityError } from '../errors.ts'
 
 /** The real paths of the claimed lock files. A hot reload loads this module again, so the set is global. */
 const CLAIMED = Symbol.for('meshmq.claimedLockFiles')
-const DESCRIPTORS = '/proc/self/fd'
 
 /** Returns a function that ends the claim. Throws IdentityError `DirectoryInUse` if this process uses the store. */
 export async function claimLockFile(directory: string): Promise<() => void> {
@@ -33,6 +32,10 @@ async function isOpenInProcess(file: string): Promise<boolean> {
     )
   const wanted = process.platform === 'linux' ? await identify(file) : undefined
   if (wanted === undefined) return false
-  const descriptors = await readdir(DESCRIPTORS).catch(() => [])
-  return (await Promise.all(descriptors.map((name) => identify(join(DESCRIPTORS, name))))).includes(wanted)
+  // A child process inherits the descriptor, but not its lock.
+  const holdsLock = async (name: string) =>
+    (await identify(`/proc/self/fd/${name}`)) === wanted &&
+    /^lock:/m.test(await readFile(`/proc/self/fdinfo/${name}`, 'utf8').catch(() => ''))
+  const descriptors = await readdir('/proc/self/fd').catch(() => [])
+  return (await Promise.all(descriptors.map(holdsLock))).includes(true)
 }
