@@ -65,6 +65,10 @@ export class SimulatedClient {
     })
   }
 
+  breakSockets(): void {
+    for (const node of this.#network.partners(this.name)) this.#network.break(this.name, node)
+  }
+
   kill(): void {
     this.host.clock.kill()
     this.#network.died(this.host, false)

@@ -19,6 +19,8 @@ interface Reading {
   readonly pausesAt?: number
   readonly pauseMs?: number
   readonly leavesAt?: number
+  /** The socket breaks after the first chunk. Other faults seldom hit a stream's parts in flight. */
+  readonly breaks?: boolean
 }
 
 export class Caller extends ServiceActor {
@@ -34,6 +36,7 @@ export class Caller extends ServiceActor {
       const reading: Reading = {
         ...(random.chance(0.4) && { pausesAt: random.below(5), pauseMs: random.pick([100, 2_500]) }),
         ...(random.chance(0.25) && { leavesAt: random.below(stream.chunks + 1) }),
+        breaks: stream.chunks > 5 && random.chance(0.15),
       }
       this.#call((order, options) => this.#read({ ...order, stream }, options, reading))
     } else if (random.chance(0.5)) this.follow(this.#list(), () => {})
@@ -109,7 +112,11 @@ export class Caller extends ServiceActor {
     throw error
   }
 
-  async #read(order: Order, options: RequestOptions, { pausesAt, pauseMs = 0, leavesAt }: Reading): Promise<void> {
+  async #read(
+    order: Order,
+    options: RequestOptions,
+    { pausesAt, pauseMs = 0, leavesAt, breaks }: Reading,
+  ): Promise<void> {
     const { counts } = this.history
     const { id, timeoutMs, throws } = order
     const { chunks, bytes } = order.stream!
@@ -127,6 +134,7 @@ export class Caller extends ServiceActor {
           `${id}: ${index} at ${read}`,
         )
         if (bytes === LARGE_BYTES) counts.largeChunks++
+        if (breaks && read === 0 && this.shared.isBusy) this.process.breakSockets()
         if (read === pausesAt) await sleep(this.process.clock, pauseMs)
         if (read !== leavesAt) continue
         counts.streamsLeft++

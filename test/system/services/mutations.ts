@@ -7,10 +7,10 @@ export const serviceMutations: readonly Mutation[] = [
     '      this.#failure = failure\n      this.#wake()\n',
     '      if (this.#received === 0) this.#failure = failure\n      this.#wake()\n',
   ]),
-  mutate('take a part of a stream after a gap', 'a stream has no gap or repeat', [
+  mutate('go on with a stream after a gap', 'a stream has no gap or repeat', [
     'client/request/stream-receiver.ts',
     '    if (first > this.#received) {\n',
-    '    if (first > this.#received && chunks.length === 0) {\n',
+    '    if (first > this.#received) this.#received = first\n    if (first > this.#received) {\n',
   ]),
   mutate('try another responder after a handler has thrown', 'a request runs at most once', [
     'node/requests/requests.ts',
