@@ -188,7 +188,7 @@ export type { Group, GroupLag, GroupOptions, SeekOptions, SeekResult } from './s
 export type { ReadFrom, ReadOptions, StreamGap } from './stream/read-options.ts'
 export type { StreamReader } from './stream/reader.ts'
 export type { Retention, StreamStats } from './stream/stats.ts'
-export type { Store, StoreChange, StoreEntry, StoreOptions, StoreStats } from './stream/store.ts'
+export type { Store, StoreChange, StoreEntry, StoreOptions, StoreStats, StoreWatchOptions } from './stream/store.ts'
 export type { Stream } from './stream/stream.ts'
 export type { StreamMessage } from './stream/stream-message.ts'
 export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'

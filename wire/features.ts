@@ -19,4 +19,6 @@ export const featureVersions = {
   requestFeedback: 10,
   /** The membership has the members' addresses, and nodes join and leave by themselves. */
   addresses: 10,
+  /** The query `jobChange`, for `queue.watch`. */
+  jobWatches: 10,
 } as const satisfies Record<string, number>

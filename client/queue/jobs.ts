@@ -2,11 +2,11 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
-import type { QueryRequest } from '../../wire/frames/queries.ts'
+import type { QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import { childError } from '../../wire/model/flow.ts'
-import { type JobRow, LISTED_JOBS_MAX } from '../../wire/model/job.ts'
+import { type JobChange, type JobRow, LISTED_JOBS_MAX, type SeenJob } from '../../wire/model/job.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -28,8 +28,8 @@ import type { Session } from '../session.ts'
 import { readId, readPublishId } from './find.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 
-/** The pause before `queue.result` repeats its query after a retryable error, milliseconds. */
-const RETRY_MS = 250
+/** The pause before `queue.result` or `queue.watch` repeats its query after a retryable error, milliseconds. */
+export const RETRY_MS = 250
 const LISTED_BY_DEFAULT = 20
 
 /** Options of `queue.result`. */
@@ -147,6 +147,18 @@ export class JobQueries {
     throw new MeshError('Timeout', cause === undefined ? problem : `${problem}; ${cause.message}`, { cause })
   }
 
+  /** Waits a few seconds for the job to differ from what the caller has seen. */
+  async change(
+    id: string,
+    seen: SeenJob & { readonly isRepeated: boolean },
+    signal: AbortSignal | undefined,
+  ): Promise<Extract<JobChange, string> | { readonly job: Job; readonly revision: number }> {
+    const waitMs = Math.ceil(this.#settings.requestTimeoutMs / 2)
+    const change = await this.#ask('jobChange', { message: this.#read(id), waitMs, ...seen }, signal)
+    if (typeof change === 'string') return change
+    return { job: await this.#validated(jobOf(change, this.#session.settles.idPrefix)), revision: change.revision }
+  }
+
   async flowOf(id: string, options: CallOptions | undefined): Promise<FlowStatus | undefined> {
     rejectUnknown('flowOf', options, ['signal'], 'second')
     const { settles } = this.#session
@@ -215,17 +227,27 @@ export class JobQueries {
     what: 'job' | 'jobs',
     fields: QueryRequest<'job'>,
     signal: AbortSignal | undefined,
-    timeoutMsMax = Number.POSITIVE_INFINITY,
+    timeoutMsMax?: number,
   ): Promise<Job[]> {
+    const rows = await this.#ask(what, fields, signal, timeoutMsMax)
+    return rows.map((row) => jobOf(row, this.#session.settles.idPrefix))
+  }
+
+  async #ask<Kind extends 'job' | 'jobs' | 'jobChange'>(
+    what: Kind,
+    fields: QueryRequest<Kind>,
+    signal: AbortSignal | undefined,
+    timeoutMsMax = Number.POSITIVE_INFINITY,
+  ): Promise<QueryAnswer<Kind>> {
     const { requests, settles } = this.#session
     const { idPrefix } = settles
     const query = { name: this.queue, consistent: true, ...fields }
-    const rows = await requests.query(what, query, { signal, timeoutMsMax })
+    const answer = await requests.query(what, query, { signal, timeoutMsMax })
     // Fail if the client has reconnected to another cluster. The answer could describe an unrelated job with the same
     // session and sequence number.
     if (settles.idPrefix !== idPrefix)
       throw new MeshError('Precondition', 'the client is now connected to another cluster')
-    return rows.map((row) => jobOf(row, idPrefix))
+    return answer
   }
 }
 

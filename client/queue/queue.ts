@@ -46,6 +46,7 @@ import {
   type SingleMessageOptions,
 } from './single-messages.ts'
 import { type JobStatus, statusOf, unlessInvisible } from './status.ts'
+import { watchJob } from './watch.ts'
 
 /** The settings of a queue. */
 export interface QueueOptions extends QueueSettings {}
@@ -371,6 +372,23 @@ export class Queue<
    */
   async status(id: MessageSelector, options?: CallOptions): Promise<JobStatus<Output, Progress>> {
     return await statusOf(this.#jobs(), id, options, this.#session, this.#settings)
+  }
+
+  /**
+   * Yields the status of a job, and then its changes and its progress, also through an outage. The last status is
+   * `completed`, `failed`, or `unknown` if the job has left the queue without a trace. Of changes in quick succession,
+   * only the latest may be yielded.
+   *
+   * The loop fails with `NotFound` and `Precondition` like `result`, with `Aborted`, and with `Closed`. Leaving it does
+   * not affect the job.
+   *
+   * @example
+   * ```ts
+   * for await (const { state, progress } of queue.watch(id)) console.log(state, progress)
+   * ```
+   */
+  async *watch(id: MessageSelector, options?: CallOptions): AsyncGenerator<JobStatus<Output, Progress>, void> {
+    yield* watchJob(this.#jobs(), id, options, this.#session, this.#settings)
   }
 
   /**

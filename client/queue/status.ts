@@ -1,6 +1,7 @@
 /** Finds the state of one job in its queue, among the queue's results, among its dead letters, or in its flow. */
 import { MeshError } from '../../wire/errors.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
+import { jobStates } from '../../wire/model/job.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -34,8 +35,6 @@ export interface JobStatus<R = Body, P = Body>
   /** The message of the last error, also while the job waits for a retry. */
   readonly error?: string
 }
-
-const states = { ready: 'waiting', delayed: 'delayed', blocked: 'blocked', 'in-flight': 'running' } as const
 
 export async function statusOf(
   jobs: JobQueries,
@@ -84,14 +83,14 @@ export async function statusOf(
 
 function queuedStatus({ id, state, attempt, dueAt, lastError }: Listed): JobStatus {
   const { message: error, name: errorName, stack: errorStack } = lastError ?? {}
-  return { state: states[state], id, attempt, ...defined({ dueAt, error, errorName, errorStack }) }
+  return { state: jobStates[state], id, attempt, ...defined({ dueAt, error, errorName, errorStack }) }
 }
 
 function failedStatus(id: string, { reason, attempts, error, errorName, errorStack }: DeadLetter): JobStatus {
   return { state: 'failed', id, attempt: attempts, reason, ...defined({ error, errorName, errorStack }) }
 }
 
-function jobStatus({ state, timestamp: _, ...job }: Job): JobStatus {
+export function jobStatus({ state, timestamp: _, ...job }: Job): JobStatus {
   return state === 'failed' || state === 'rejected' ? { state: 'failed', ...job, reason: state } : { state, ...job }
 }
 

@@ -61,6 +61,8 @@ export type Start =
 export interface ReadSettings extends Pick<ReadOptions, 'key' | 'onGap' | 'signal'> {
   /** Selects the keys with this prefix. Only for stores. */
   readonly prefix?: string
+  /** Called once, when the program has taken the present values. Only for stores. */
+  readonly onCurrent?: (() => unknown) | undefined
   readonly match?: readonly string[]
   readonly schema?: StandardSchema | undefined
   readonly start: Start

@@ -52,11 +52,16 @@ export class Reader<T> implements StreamReader<T> {
   /** True once the program has called `position()`. The reader must then miss no message after that position. */
   #isStartKnown = false
   #isDone = false
+  /** The callback `onCurrent`, until the page with the last present value has been loaded. */
+  #onCurrent: ReadSettings['onCurrent']
+  /** The same callback from then on, until the program has taken that page's messages. */
+  #afterPage: ReadSettings['onCurrent']
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings) {
     const { signal } = read
     this.#name = name
     this.#read = read
+    this.#onCurrent = read.onCurrent
     this.#source = new PageSource(name, session, settings, read, this.#stop.signal)
     if (signal?.aborted) this.#stop.abort(signal.reason)
     else this.#unwatch = signal && onAbort(signal, () => this.#stop.abort(signal.reason))
@@ -102,15 +107,19 @@ export class Reader<T> implements StreamReader<T> {
   async #fill(): Promise<void> {
     const opening = await this.#opening
     if (this.#stop.signal.aborted) throw aborted(this.#stop.signal, 'not-applied')
-    const page = await (this.#ahead ??
-      this.#source.page(opening, this.#isStartKnown ? opening.resolved : opening.offsets))
+    const afterPage = this.#afterPage
+    this.#afterPage = undefined
+    if (afterPage !== undefined) await afterPage()
+    const page = await (this.#ahead ?? this.#load(opening, this.#isStartKnown ? opening.resolved : opening.offsets))
     if (page === undefined) return this.#end()
     const { gap } = page
     if (gap !== undefined) await this.#pass(gap)
     for (const range of page.incomplete ?? []) await this.#pass(range)
     const offsets = offsetsAfter(gap === undefined ? page : { offsets: page.offsets, ranges: [gap] })
-    const isAtEnd = page.isAtEnd !== false && opening.ends?.every((end, partition) => offsets[partition]! >= end)
-    this.#ahead = isAtEnd ? Promise.resolve(undefined) : handled(this.#source.page(opening, offsets))
+    const hasReached = (ends?: readonly number[]) =>
+      page.isAtEnd !== false && ends?.every((end, partition) => offsets[partition]! >= end)
+    if (hasReached(opening.snapshotAt)) [this.#afterPage, this.#onCurrent] = [this.#onCurrent, undefined]
+    this.#ahead = hasReached(opening.ends) ? Promise.resolve(undefined) : handled(this.#load(opening, offsets))
     const { match = [], schema } = this.#read
     let messages = messagesOf(page, opening.source, opening.idPrefix)
     if (match.length > 0) messages = messages.filter(({ topic }) => match.some((each) => topicMatches(each, topic)))
@@ -119,6 +128,11 @@ export class Reader<T> implements StreamReader<T> {
     this.#taken = 0
     this.#pageEnd = { position: formatPosition({ source: opening.source, offsets }) }
     if (this.#messages.length === 0) this.#last = this.#pageEnd
+  }
+
+  /** While `onCurrent` is due, a read has an end, so that the node does not wait for changes if there are no values. */
+  #load(opening: Opening, offsets: readonly number[]): Promise<ReaderPage> {
+    return this.#source.page(this.#onCurrent ? { ...opening, ends: opening.snapshotAt } : opening, offsets)
   }
 
   async #pass([partition, offset, count]: OffsetRange): Promise<void> {

@@ -59,6 +59,15 @@ export type StoreChange<T = Body> = { readonly key: string; readonly revision: n
   | { readonly deleted: true; readonly value: undefined }
 )
 
+/** Options of `store.watch`. */
+export interface StoreWatchOptions extends CallOptions {
+  /**
+   * Called once, when the loop has handled the present values, or at the start if there are none. The loop waits for a
+   * returned promise, and fails if the function throws.
+   */
+  readonly onCurrent?: (() => unknown) | undefined
+}
+
 /** The result of `store.stats`. */
 export interface StoreStats {
   /** The name of the store. */
@@ -213,12 +222,16 @@ export class Store<T = Body, Given = T> {
    */
   async *watch(
     keys?: string | { readonly prefix: string },
-    options?: CallOptions,
+    options?: StoreWatchOptions,
   ): AsyncGenerator<StoreChange<T>, void> {
+    rejectUnknown('watch', options, ['onCurrent', 'signal'], 'second')
+    const { onCurrent, signal } = options ?? {}
+    if (onCurrent !== undefined && typeof onCurrent !== 'function')
+      throw new MeshError('Validation', 'onCurrent must be a function')
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({
       key: isOptions(keys) ? undefined : keys,
-      signal: rejectUnknown('watch', options),
+      signal,
     })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
       // This query only checks that the name belongs to a store, since the stream reader below accepts any stream.
@@ -228,6 +241,7 @@ export class Store<T = Body, Given = T> {
     for await (const message of new Reader<T>(this.name, this.#session, this.#settings, {
       ...read,
       ...filter,
+      onCurrent,
       schema: this.schema,
     })) {
       const { key = message.topic, offset: revision } = message

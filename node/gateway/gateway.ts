@@ -315,6 +315,8 @@ export class Gateway implements ClientEffects {
         return this.#queries.partitions.wake(effect.stream)
       case 'pipelineResult':
         return this.#queries.redis.deliver(effect.to, effect.result)
+      case 'jobReported':
+        return this.#queries.jobs.noteReport(effect)
       case 'resultStored':
         if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)

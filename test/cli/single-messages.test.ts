@@ -184,3 +184,22 @@ describe('meshmq job', () => {
     expect(await mesh('job', 'result', 'renders', running!.id, '--wait', '50ms')).toMatchObject(failure(/Timeout/))
   })
 })
+
+it('meshmq job watch prints a job until it ends, and fails unless it completes', async () => {
+  const queue = await declared('watched', { results: { ttlMs: HOUR_MS } })
+  const { id } = await queue.send(1)
+  const watch = new CliProcess(['job', 'watch', 'watched', id, '-s', url])
+  await watch.printed(/waiting {2}attempt 1/)
+  const [message] = await queue.receive()
+  await message!.progress!('half')
+  await watch.printed(/running {2}attempt 1 {2}half/)
+  await message!.ack({ result: 'done' })
+  await watch.printed(/completed {2}attempt 1 {2}done/)
+  expect(await mesh('job', 'watch', 'watched', id)).toMatchObject({ code: 0, stdout: 'completed  attempt 1  done\n' })
+
+  const failing = await queue.send(2)
+  await (await queue.receive())[0]!.reject()
+  const failed = await mesh('job', 'watch', 'watched', failing.id, '--json')
+  expect([failed.code, JSON.parse(failed.stdout).state]).toEqual([1, 'failed'])
+  expect(await mesh('job', 'watch', 'watched', 'none', '--dedup-id')).toMatchObject({ code: 1, stdout: 'unknown\n' })
+})

@@ -9,7 +9,7 @@ import type { ConsumerGroupStats } from '../model/consumer-group.ts'
 import type { OutgoingDelivery } from '../model/delivery.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { FlowPage } from '../model/flow.ts'
-import type { JobRow } from '../model/job.ts'
+import type { JobChange, JobRow, SeenJob } from '../model/job.ts'
 import type { BucketStatus, BucketTask, TaskProgress } from '../model/management/bucket.ts'
 import type { BullmqQueuePage } from '../model/management/bullmq.ts'
 import type { ClusterStatus } from '../model/management/cluster-status.ts'
@@ -58,6 +58,8 @@ export interface QueryTypes {
   locate: [LocateFields, MessagePage]
   find: [FindFields, FoundMessage | FoundPublish]
   job: [JobFields, JobRow[]]
+  /** A long poll that ends when the job differs from what the client has seen. */
+  jobChange: [Pick<JobFields, 'message' | 'waitMs' | 'isRepeated'> & SeenJob, JobChange]
   jobs: [Pick<JobFields, 'max' | 'messages'>, JobRow[]]
   /** `flow` and `childResults` answer with null if the queue has no such job in a flow. */
   flow: [FlowFields, FlowPage | null]

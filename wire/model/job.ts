@@ -1,6 +1,7 @@
 /** Jobs: the messages of a queue with the setting `results`, as nodes describe them to clients. */
 
 import type { FailedChild } from './flow.ts'
+import type { MessageState } from './queued-message.ts'
 
 /** How many job results a queue keeps if its setting `results` has no `max`. */
 export const DEFAULT_RESULTS_MAX = 100_000
@@ -36,3 +37,27 @@ export interface JobRow {
   /** Set if the job is a parent in a flow, and has failed because of this child. */
   readonly child?: FailedChild
 }
+
+/** The state of a job for each state of its message. */
+export const jobStates = {
+  ready: 'waiting',
+  delayed: 'delayed',
+  blocked: 'blocked',
+  'in-flight': 'running',
+} as const satisfies Record<MessageState, string>
+
+/** What a watcher knows of a job that has not ended. */
+export interface SeenJob {
+  /** A value of `jobStates`, or `unknown` if the job was not in its queue. */
+  readonly state?: string
+  readonly attempt?: number
+  /** Set if the watcher has the row of the running job. The value is that row's `revision`. */
+  readonly revision?: number
+}
+
+/**
+ * The answer to the query `jobChange`. A job that runs or has a result is answered with its row, whose `revision` differs
+ * for each report of progress. Otherwise the job is the `same` as it was seen, may have `changed`, or is `gone` from its
+ * queue without a result.
+ */
+export type JobChange = (JobRow & { readonly revision: number }) | 'same' | 'changed' | 'gone'

@@ -1,10 +1,10 @@
 /** `meshmq job`: the progress and the results of the jobs of a queue that keeps results. */
 import type { Command } from 'commander'
-import type { FlowStatus, Job } from '../../../client/index.ts'
+import type { FlowStatus, Job, JobStatus } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { LISTED_JOBS_MAX } from '../../../wire/model/job.ts'
-import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import { parseDuration } from '../io/duration.ts'
 import { example, formatBody, printJson, printLine, printTable } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
@@ -26,7 +26,7 @@ export function addJobCommands(program: Command): void {
       'after',
       example(
         'meshmq job ls renders',
-        "For 'ls', 'show' and 'result' the queue needs the setting results, as in results=1h.",
+        "For 'ls', 'show', 'watch' and 'result' the queue needs the setting results, as in results=1h.",
       ),
     )
   const add = (name: string, text: string) =>
@@ -54,6 +54,13 @@ export function addJobCommands(program: Command): void {
   addSessionOptions(status).action(async (name: string, id: string, options: JobOptions) =>
     printFields(await withClient(options, (client) => client.queue(name).status(selectorOf(id, options))), options),
   )
+  const watch = addForJob(
+    'watch',
+    'print the states and the progress of a job until it ends; fails unless it completes',
+  )
+    .option('--json', 'print a JSON object for each change')
+    .addHelpText('after', example('meshmq job watch renders qm2x9k4c-0-40960-17'))
+  addSessionOptions(watch).action(watchJob)
   const flow = addForJob('flow', 'show the flow that a job belongs to as a tree, with the state of each job')
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq job flow reports qm2x9k4c-0-40960-17'))
@@ -80,7 +87,7 @@ async function listJobs(name: string, options: JobOptions & { readonly max: numb
   await printTable(['MESSAGE', 'STATE', 'ATTEMPT', 'SINCE', 'VALUE'], rows, ['MESSAGE', 'STATE'])
 }
 
-function summaryOf({ progress, result = progress, error, omitted }: Job): string {
+function summaryOf({ progress, result = progress, error, omitted }: Job | JobStatus): string {
   if (omitted !== undefined) return `(omitted: ${omitted})`
   return (error ?? (result === undefined ? '' : formatBody(result))).replace(/\s+/g, ' ')
 }
@@ -93,6 +100,18 @@ async function showJob(name: string, id: string, options: JobOptions): Promise<v
       `the queue '${name}' neither runs ${id} nor has its result; try 'meshmq job status'`,
     )
   await printFields(job, options)
+}
+
+function watchJob(name: string, id: string, options: JobOptions): Promise<void> {
+  return withStoppableClient(options, async (client, signal) => {
+    for await (const status of client.queue(name).watch(selectorOf(id, options), { signal })) {
+      const { state, attempt } = status
+      const words = [state, attempt && `attempt ${attempt}`, summaryOf(status)]
+      await (options.json ? printJson(status) : printLine(words.filter(Boolean).join('  ')))
+      if (state === 'failed') throw new MeshError('Remote', `the job ${id} has failed`)
+      if (state === 'unknown') throw new MeshError('NoResult', `the queue '${name}' has neither ${id} nor its result`)
+    }
+  })
 }
 
 async function showFlow(name: string, id: string, options: JobOptions): Promise<void> {

@@ -9,7 +9,7 @@ import { addSessionOptions, type SessionOptions, withClient, withStoppableClient
 import { addBodyOptions, type BodyOptions, exactValueOf, readContent } from '../io/body.ts'
 import { confirm } from '../io/confirm.ts'
 import { parseDuration } from '../io/duration.ts'
-import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { example, printHint, printJson, printLine, printTable } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { describeBody } from '../io/print-message.ts'
 import { parseSize } from '../io/size.ts'
@@ -117,7 +117,8 @@ async function listKeys(name: string, prefix: string | undefined, options: Flags
 
 function watchKeys(name: string, prefix: string | undefined, options: Flags): Promise<void> {
   return withStoppableClient(options, async (client, signal) => {
-    for await (const change of client.store(name).watch({ prefix: prefix ?? '' }, { signal })) {
+    const onCurrent = () => printHint('there are no more values; waiting for changes')
+    for await (const change of client.store(name).watch({ prefix: prefix ?? '' }, { signal, onCurrent })) {
       const text = change.deleted ? `deleted ${change.key}` : `set ${change.key} ${describeBody(change.value)}`
       await (options.json ? printJson(change) : printLine(text))
     }

@@ -485,6 +485,8 @@ const firstVersions = {
   keepsSchedules: 10,
   /** A trust rule can name the organization, the unit and the CA of a certificate. */
   hasAuthorityClaims: 10,
+  /** A job's start, progress and error cause the effect `jobReported`. */
+  announcesReports: 10,
   /** A client can claim deliveries (`SettleOutcome.claimed`), which stay in flight if it is detached for its silence. */
   keepsClaimedDeliveries: 10,
 } as const satisfies Record<string, number>

@@ -45,6 +45,10 @@ export function noteReport(
     value: kind === ReportKind.value ? reported : previous?.value,
     error: kind === ReportKind.error ? reported : previous?.error,
   })
+  if (kind !== ReportKind.value && context.state.rules.announcesReports) {
+    const queue = consumer.queue.name
+    context.effects.push({ type: 'jobReported', queue, session, sequence, consumer: consumer.id, delivery })
+  }
 }
 
 function isIdPart(value: number): boolean {

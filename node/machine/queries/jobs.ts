@@ -14,6 +14,11 @@ export interface StoredJob extends Omit<JobRow, 'value' | 'omitted'> {
   readonly error?: NonNullable<JobResult['error']>
 }
 
+export interface JobDelivery {
+  readonly consumer: number
+  readonly delivery: number
+}
+
 export class QueueJobs {
   readonly #state: State
   readonly #queue: Queue
@@ -65,18 +70,33 @@ export class QueueJobs {
    * Returns up to `most` running jobs with their progress, consumer by consumer. With `id`, only that job is returned.
    */
   running(most: number, id?: JobId): StoredJob[] {
-    const found: StoredJob[] = []
-    for (const { jobs, open, held } of this.#queue.consumers.values()) {
-      for (const [delivery, { session, sequence, progress: value }] of jobs ?? []) {
+    return this.deliveries(most, id).map((each) => this.runningAs(each)!)
+  }
+
+  /** Returns the deliveries of the jobs that `running` returns. */
+  deliveries(most: number, id?: JobId): JobDelivery[] {
+    const found: JobDelivery[] = []
+    for (const { id: consumer, jobs, held } of this.#queue.consumers.values()) {
+      for (const [delivery, { session, sequence }] of jobs ?? []) {
         if (found.length >= most) return found
         if (id !== undefined && (id.sequence !== sequence || id.session !== session)) continue
-        if (held !== undefined && !holdsRange(held, delivery)) continue
-        const row = open.lowerBound(delivery)
-        const wallMs = wallOf(this.#state, open.startAt(row) || this.#state.timeMs)
-        found.push({ session, sequence, state: 'running', attempt: open.attemptAt(row), wallMs, value })
+        if (held === undefined || holdsRange(held, delivery)) found.push({ consumer, delivery })
       }
     }
     return found
+  }
+
+  /** Returns the job of a delivery without a search, or undefined if the delivery has ended. */
+  runningAs({ consumer, delivery }: JobDelivery): StoredJob | undefined {
+    const holder = this.#queue.consumers.get(consumer)
+    const job = holder?.jobs?.get(delivery)
+    if (holder === undefined || job === undefined) return undefined
+    const { open, held } = holder
+    if (held !== undefined && !holdsRange(held, delivery)) return undefined
+    const { session, sequence, progress: value } = job
+    const row = open.lowerBound(delivery)
+    const wallMs = wallOf(this.#state, open.startAt(row) || this.#state.timeMs)
+    return { session, sequence, state: 'running', attempt: open.attemptAt(row), wallMs, value }
   }
 }
 

@@ -210,6 +210,15 @@ export type Effect =
        */
       readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value' | 'child' | 'error'>
     }
+  /** Wakes the watchers of a job whose handler has reported its start, its progress or an error. */
+  | {
+      readonly type: 'jobReported'
+      readonly queue: string
+      readonly session: number
+      readonly sequence: number
+      readonly consumer: number
+      readonly delivery: number
+    }
   /** Wakes the waiting requests of a Kafka group whose members or rebalance phase have changed. */
   | { readonly type: 'consumerGroupChanged'; readonly group: string }
   /** A schedule was set or has run, so the leader must check whether to propose its next due time or its next run. */

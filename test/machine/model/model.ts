@@ -153,6 +153,7 @@ export class Model extends ModelState {
     this.clockMs = clockMs
     this.expected = []
     this.storedResults = []
+    this.reportedJobs = []
     this.failing = new Set()
     this.changedStreams = new Set()
     this.fedGroups = new Set()

@@ -17,6 +17,7 @@ export function noteReport(model: ModelState, { queue, state }: OpenMessage, rep
   if (kind === PROGRESS && typeof value !== 'string') state.job.progress = value
   if (kind === VALUE) state.job.value = value
   if (kind === ERROR) state.job.error = value
+  if (kind !== VALUE && model.machineVersion >= 10) model.reportedJobs.push(`${queue.name} ${session}-${sequence}`)
 }
 
 /** The message leaves its queue for good. */

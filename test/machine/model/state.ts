@@ -571,6 +571,7 @@ export class ModelState {
   expected: Effect[] = []
   /** The effects for the results of this entry. Their order is not predicted. */
   storedResults: Effect[] = []
+  reportedJobs: string[] = []
   /** The debounced jobs that the current frame or the timers have made ready. */
   readySuccessors: ModelMessage[] = []
   /** Queues in which a message has failed for the twentieth time in this entry. */

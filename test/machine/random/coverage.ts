@@ -179,6 +179,7 @@ const EFFECTS = [
     'seal',
     'backfillDue',
     'resultStored',
+    'jobReported',
     'consumerGroupChanged',
   ],
   ...['UnknownMember', 'MemberFenced', 'StaleGeneration', 'Rebalancing', 'InconsistentProtocol'].map(

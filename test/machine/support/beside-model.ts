@@ -243,12 +243,18 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
   expectEqual(changed.sort(), [...model.changedStreams].map(({ name }) => name).sort())
   const textsOf = (list: readonly Effect[]) => list.map((effect) => JSON.stringify(effect)).sort()
   expectEqual(textsOf(effects.filter(({ type }) => type === 'resultStored')), textsOf(model.storedResults))
+  const reported = effects.filter((effect) => effect.type === 'jobReported')
+  expectEqual(
+    reported.map(({ queue, session, sequence }) => `${queue} ${session}-${sequence}`),
+    model.reportedJobs,
+  )
   for (const effect of effects) if (effect.type === 'seal') followSeal(model, effect)
   followRetention(machine, model)
   const apart = [
     'backfillDue',
     'consumerGroupChanged',
     'resultStored',
+    'jobReported',
     'streamChanged',
     'seal',
     'deliver',

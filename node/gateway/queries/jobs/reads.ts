@@ -8,7 +8,7 @@ import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
 import { encodeMessage } from '../../../../wire/message/message.ts'
 import type { FlowPage, FlowRow } from '../../../../wire/model/flow.ts'
-import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
+import { type JobChange, type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { runInSlices } from '../../../base/time-slice.ts'
 import {
@@ -22,7 +22,7 @@ import {
 } from '../../../machine/index.ts'
 import { type BodyReader, MessageReader } from '../../../replica/body-reader.ts'
 import { withErrorText } from '../../dead-letter-info.ts'
-import type { JobOutcome } from './waits.ts'
+import { type JobOutcome, revisionOf } from './waits.ts'
 
 /** The answer to the query `jobs` gets no further jobs once their results and progress values total this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024
@@ -67,6 +67,15 @@ export class JobReads {
     }
     if (outcome === 'gone' && rows.length === 0) throw noResult(query.name!)
     return rows
+  }
+
+  /** Answers the query `jobChange`, whose wait has ended with `outcome`. */
+  async readChange({ name = '', message }: QueryRequest<'jobChange'>, outcome?: JobOutcome): Promise<JobChange> {
+    if (typeof outcome === 'object') return { ...(await this.#withValue(outcome)), revision: revisionOf(outcome) }
+    if (message === undefined) throw new MeshError('Validation', 'the query names no message')
+    // This throws if the queue is gone, or keeps no results.
+    this.#jobsOf(name)
+    return outcome ?? 'same'
   }
 
   /** The answer is null if the queue has no such job of a flow. */

@@ -4,7 +4,7 @@
  * which reads the log. Later checks only look for that position in the in-memory state.
  */
 import { limits } from '../../../../wire/limits.ts'
-import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import type { MessageHandle, QueuedMessage } from '../../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../../base/time-slice.ts'
 import { type JobId, jobKey } from '../../../machine/index.ts'
 import { locateMessages } from '../locate.ts'
@@ -12,10 +12,14 @@ import type { MessageSource } from '../message-source.ts'
 
 const LOCATIONS_PER_SCAN = 1_000
 
+interface Location extends Pick<QueuedMessage, 'topic' | 'handle' | 'state' | 'attempt'> {
+  readonly queue: string
+}
+
 export interface SoughtJob {
   readonly id: JobId
-  /** The queue and the log position at which the job's message was last found. Undefined if it must be searched for. */
-  location: { readonly queue: string; readonly topic: string; readonly handle: MessageHandle } | undefined
+  /** Where, and in which state, the job's message was last found. Undefined if it must be searched for. */
+  location: Location | undefined
   /** True once the wait for the job's result has ended, so that the search can skip the job. */
   readonly isOver: boolean
 }
@@ -54,15 +58,15 @@ async function verifyLocations(
   }
   const locating = machine.queues.locate(queue, positions)
   const keyOf = ({ index, position }: MessageHandle) => `${index} ${position}`
-  const present = new Set(locating && (await runInSlices(clock, locating)).map(({ handle }) => keyOf(handle)))
+  const present = new Map(locating && (await runInSlices(clock, locating)).map((copy) => [keyOf(copy.handle), copy]))
   const view = machine.streamGroups.unread('group', queue)
   for (const job of jobs) {
     const { topic, handle } = job.location!
     const { unread } = handle
-    const isThere = unread
-      ? view?.copiesAt(unread, topic)[0]?.handle.queue === unread.queue
-      : present.has(keyOf(handle))
-    if (!isThere) job.location = undefined
+    if (unread === undefined) {
+      const copy = present.get(keyOf(handle))
+      job.location = copy && { queue, topic, handle, state: copy.state, attempt: copy.attempt }
+    } else if (view?.copiesAt(unread, topic)[0]?.handle.queue !== unread.queue) job.location = undefined
   }
 }
 
@@ -83,8 +87,8 @@ async function* searchQueue(
       const query = { name, unread, messages: batch.map(({ id }) => id) }
       for (let after: string | undefined; batch.some(isSought); ) {
         const page = await locateMessages(source, after === undefined ? query : { ...query, after }, {})
-        for (const row of page?.messages ?? [])
-          byId.get(jobKey(row))!.location = { queue: name, topic: row.topic, handle: row.handle }
+        for (const { topic, handle, state, attempt, ...id } of page?.messages ?? [])
+          byId.get(jobKey(id))!.location = { queue: name, topic, handle, state, attempt }
         yield
         after = page?.next
         if (after === undefined) break

@@ -2,11 +2,15 @@
  * Serves clients that wait for the result of a job. Such a wait is not in the replicated state. The client sends a
  * series of long polls to its own node instead. The wait ends when the result arrives. It also ends if the job has left
  * its queue without a result, which a periodic search, the *sweep* (search.ts), detects.
+ *
+ * A client that watches a job polls in the same way, and says what it has seen. Its poll also ends when the job differs
+ * from that: at once if the handler has reported the change, and otherwise with the next sweep.
  */
 import { isInvariantError } from '../../../../raft/index.ts'
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
+import { jobStates, type SeenJob } from '../../../../wire/model/job.ts'
 import { SLICE_MS } from '../../../base/time-slice.ts'
-import { type Effect, type JobId, jobKey, type StoredJob } from '../../../machine/index.ts'
+import { type Effect, type JobDelivery, type JobId, jobKey, type StoredJob } from '../../../machine/index.ts'
 import type { MessageSource } from '../message-source.ts'
 import { type SoughtJob, searchJobs } from './search.ts'
 
@@ -39,14 +43,22 @@ const PAUSE_MS_MAX = 10_000
  */
 const MISSES_MIN = 2
 
-/** The result of a job, or `gone` if the job has left its queue without a result. */
-export type JobOutcome = StoredJob | 'gone'
+/**
+ * The result of a job, or `gone` if the job has left its queue without a result. A watcher may also get the running job,
+ * or `changed` if the job does not run and may differ from what the watcher has seen.
+ */
+export type JobOutcome = StoredJob | 'gone' | 'changed'
+
+/** Ends a pending poll, with the outcome of its job or with a change. */
+type EndPoll = (change?: JobOutcome) => void
 
 interface Watch extends SoughtJob {
   readonly queue: string
   readonly sinceMs: number
-  /** One function for each pending poll of the job, which ends that poll. */
-  readonly polls: Set<() => void>
+  /** The pending polls of the job. Those of watchers have what the watcher has seen. */
+  readonly polls: Map<EndPoll, SeenJob | undefined>
+  /** The job's last delivery that was reported, or null if it has none. Undefined if it must be searched for. */
+  delivery: JobDelivery | null | undefined
   outcome: JobOutcome | undefined
   isOver: boolean
   /** How many consecutive searches (sweeps) of the queue have not found the job. */
@@ -100,8 +112,9 @@ export class JobWaits {
   /**
    * Holds a long poll for a job's result. Calls `done` when the job has ended or has left its queue, and after the
    * query's `waitMs` at the latest. Calls it at once if the query is invalid, so that the caller reports the error.
+   * With `seen`, it also calls it when the job differs from that.
    */
-  whenEnded(query: QueryRequest<'job'>, done: (outcome?: JobOutcome) => void): void {
+  whenEnded(query: QueryRequest<'job'>, done: (outcome?: JobOutcome) => void, seen?: SeenJob): void {
     const { name = '', message: id, waitMs = 0, isRepeated } = query
     if (id === undefined) return done()
     const { machine, clock } = this.#source
@@ -111,15 +124,49 @@ export class JobWaits {
       jobs?.result(id) ?? this.#expected.get(query)?.outcome ?? (isRepeated === true ? known?.outcome : undefined)
     if (jobs === undefined || outcome !== undefined) return done(outcome)
     const watch = known === undefined || known.isOver ? this.#watch(name, id) : known
-    const end = () => {
+    const end: EndPoll = (change) => {
       cancel()
       watch.polls.delete(end)
       if (watch.polls.size === 0) this.#linger(watch)
-      done(watch.outcome)
+      done(watch.outcome ?? change)
     }
-    const cancel = clock.setTimer(Math.min(waitMs, WAIT_MS_MAX), end)
-    watch.polls.add(end)
+    const cancel = clock.setTimer(Math.min(waitMs, WAIT_MS_MAX), () => end())
+    watch.polls.set(end, seen)
     this.#lingering.delete(watch)
+    // A watcher that has seen nothing gets an answer at once.
+    if (seen !== undefined) this.#endIfChanged(watch, end, seen, seen.state === undefined)
+  }
+
+  /** Ends the polls that watch a job whose handler has reported something. */
+  noteReport({ queue, session, sequence, consumer, delivery }: Extract<Effect, { type: 'jobReported' }>): void {
+    const watch = this.#watches.size === 0 ? undefined : this.#watches.get(watchKey(queue, { session, sequence }))
+    if (watch === undefined) return
+    watch.delivery = { consumer, delivery }
+    for (const [end, seen] of watch.polls) if (seen !== undefined) this.#endIfChanged(watch, end, seen, true)
+  }
+
+  /** Ends the polls of watchers that have seen something else than the last sweep. */
+  #compareWithSweep(watch: Watch): void {
+    const { location, queue } = watch
+    const found = location?.queue === queue ? location : undefined
+    const state = found === undefined ? 'unknown' : jobStates[found.state]
+    for (const [end, seen] of watch.polls) {
+      if (seen === undefined) continue
+      const differs = seen.state !== state || seen.attempt !== found?.attempt
+      // A replica that has installed a snapshot has missed the reports in it.
+      if (differs) watch.delivery = undefined
+      this.#endIfChanged(watch, end, seen, differs)
+    }
+  }
+
+  /** `mayDiffer` counts only if the job does not run. A running job is compared with what the watcher has seen. */
+  #endIfChanged(watch: Watch, end: EndPoll, seen: SeenJob, mayDiffer: boolean): void {
+    const jobs = this.#source.machine.queues.jobs(watch.queue)
+    if (watch.delivery === undefined) watch.delivery = jobs?.deliveries(1, watch.id)[0] ?? null
+    const running = watch.delivery && jobs?.runningAs(watch.delivery)
+    if (running) {
+      if (running.attempt !== seen.attempt || revisionOf(running) !== seen.revision) end(running)
+    } else if (mayDiffer || seen.revision !== undefined) end(jobs?.result(watch.id) ?? 'changed')
   }
 
   /** Ends the polls that wait for a job whose result was just stored. */
@@ -142,7 +189,8 @@ export class JobWaits {
       id: { session, sequence },
       queue,
       sinceMs: clock.now(),
-      polls: new Set(),
+      polls: new Map(),
+      delivery: undefined,
       outcome: undefined,
       isOver: false,
       location: undefined,
@@ -178,6 +226,7 @@ export class JobWaits {
     for (const watch of this.#watches.values()) {
       const { queue, polls, location, sweptIndex, sinceMs } = watch
       const isUnchanged = location !== undefined && sweptIndex === machine.appliedIndex
+      if (isUnchanged) this.#compareWithSweep(watch)
       if (polls.size === 0 || isUnchanged || nowMs - sinceMs < SWEEP_MS || this.#sweeps.has(queue)) continue
       if (!due.has(queue)) due.set(queue, [])
       due.get(queue)!.push(watch)
@@ -220,14 +269,20 @@ export class JobWaits {
       watch.sweptIndex = appliedIndex
       watch.misses = watch.location === undefined && isConclusive ? watch.misses + 1 : 0
       if (watch.misses >= MISSES_MIN) finish(watch, 'gone')
+      else this.#compareWithSweep(watch)
     }
   }
+}
+
+/** The log index of a running job's progress, or 0 if it has none. */
+export function revisionOf({ value }: StoredJob): number {
+  return typeof value === 'object' ? value.index : 0
 }
 
 function finish(watch: Watch, outcome: JobOutcome | undefined): void {
   watch.outcome = outcome
   watch.isOver = true
-  for (const end of [...watch.polls]) end()
+  for (const end of [...watch.polls.keys()]) end()
 }
 
 function watchKey(queue: string, id: JobId): string {

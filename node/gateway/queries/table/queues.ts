@@ -143,6 +143,15 @@ export const queueQueries = {
     wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome)),
     answer: (query, { jobReads }, { outcome }) => jobReads.read('job', query, outcome),
   },
+  jobChange: {
+    parse: { message: strict.message, waitMs: count, isRepeated: flag, state: text, attempt: count, revision: count },
+    permission: readsMessages,
+    audit: deniedReads,
+    isSerial: true,
+    beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
+    wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome), query),
+    answer: (query, { jobReads }, { outcome }) => jobReads.readChange(query, outcome),
+  },
   jobs: {
     parse: { max: count, messages: strict.messages },
     permission: readsMessages,

@@ -13,15 +13,16 @@ const delayed: Setup = ({ sdk }, { object }) => sdk.queue(object).send('later', 
 const results: Setup = ({ sdk }, { object }) => sdk.queue(object).declare({ results: { ttlMs: HOUR_MS } })
 
 /** Runs a call on the first message of the queue. The operator finds its id. */
-function onMessage(method: 'get' | 'flowOf' | 'remove' | 'promote', state: 'ready' | 'delayed'): Run {
+function onMessage(method: 'get' | 'flowOf' | 'watch' | 'remove' | 'promote', state: 'ready' | 'delayed'): Run {
   return async ({ sdk }, { object }, root) => {
     const page = await root.sdk
       .queue(object)
       .list({ state })
       .catch(() => undefined)
-    await sdk
+    const called = sdk
       .queue(object)
       [method](page?.messages[0]?.id ?? (await root.sdk.publish('unbound', 1, { requireQueue: false })).id)
+    await ('next' in called ? called.next() : called)
   }
 }
 
@@ -73,6 +74,7 @@ export const sdkCalls: Calls = {
     ]),
   ),
   'queue.jobs': [[results], ({ sdk }, { object }) => sdk.queue(object).jobs()],
+  'queue.watch': [[results, delayed], onMessage('watch', 'delayed')],
   'queue.flowOf': [[queue], onMessage('flowOf', 'ready')],
   'flow with a child in a target queue': [
     [queue, target],
