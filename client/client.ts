@@ -3,6 +3,8 @@
 import { MeshError } from '../wire/errors.ts'
 import type { ResponderInfo } from '../wire/model/management/services.ts'
 import { checkText } from '../wire/model/name-checks.ts'
+import { placeholdersOf } from '../wire/model/permissions/principal.ts'
+import type { Permissions } from '../wire/model/permissions/types.ts'
 import type { UserUsage } from '../wire/model/quotas.ts'
 import { Admin } from './admin/admin.ts'
 import { type CallOptions, onAbort } from './base/abort.ts'
@@ -47,6 +49,14 @@ import type { FlowHandler, Handler, MessageIterator, Subscription } from './subs
 export interface UsageOptions extends CallOptions {
   /** The user to report on. Default: the user of this client. */
   readonly user?: string | undefined
+}
+
+/** The result of `client.whoami`. `rights` and `denied` have their placeholders filled in. */
+export interface WhoAmI extends Permissions {
+  /** The name of the user that the client has logged in as. */
+  readonly user: string
+  /** The words that placeholders stand for: `user`, and each usable claim that the user's permissions name. */
+  readonly placeholders: Readonly<Record<string, string>>
 }
 
 /** Options of `client.drain`. */
@@ -372,6 +382,23 @@ export class Client implements AsyncDisposable {
   async deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
     const signal = rejectUnknown('deadLetterCounts', options)
     return await countDeadLetters(this.#session, { signal })
+  }
+
+  /**
+   * Returns this client's user, the words that its placeholders stand for, and its permissions. Rejects with
+   * `Precondition` if the client has no user, as with a node's token.
+   *
+   * @example
+   * ```ts
+   * const { placeholders } = await client.whoami()
+   * await client.subscribe(`inbox.${placeholders.sub}.#`, (message) => console.log(message.body))
+   * ```
+   */
+  async whoami(options?: CallOptions): Promise<WhoAmI> {
+    const signal = rejectUnknown('whoami', options)
+    const { login, permissions } = await this.#session.requests.query('cluster', {}, { signal })
+    if (!login || !permissions) throw new MeshError('Precondition', 'this client is not logged in as a user')
+    return { user: login.user, placeholders: login.placeholders ?? placeholdersOf(login.user), ...permissions }
   }
 
   /**

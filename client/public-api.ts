@@ -68,6 +68,7 @@ export type {
   ServicePage,
 } from '../wire/model/management/services.ts'
 export type { AccessKey } from '../wire/model/permissions/credentials.ts'
+export { encodeWord } from '../wire/model/permissions/principal.ts'
 export type {
   DeniedPatterns,
   PatternRight,
@@ -136,7 +137,7 @@ export type { Connectable, ConnectOptions, PartialConnectOptions } from './base/
 export type { Logger } from './base/logger.ts'
 export type { Status } from './base/status.ts'
 export type { ClientTlsOptions } from './base/tls-options.ts'
-export type { Client, ClientCloseOptions, DrainOptions, DrainReport, UsageOptions } from './client.ts'
+export type { Client, ClientCloseOptions, DrainOptions, DrainReport, UsageOptions, WhoAmI } from './client.ts'
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
 export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'

@@ -136,8 +136,8 @@ export class Node {
     connect: (signal, user) => {
       const options = { name: 'http', logger: false, signal } as const
       if (user === undefined) return this.#connectTo(this.#core.gateway, options)
-      // All identities of one trust rule share this client, so it has no deadline. Each request checks its own.
-      const verifiedUser = { name: user.name, proof: user.proof! }
+      // Many tokens share this client, so it has no deadline. Each request checks its own.
+      const verifiedUser = { name: user.name, principal: user.principal, proof: user.proof! }
       const remote = { address: undefined, bufferedBytes: 0, onDrain: () => () => {}, verifiedUser }
       return adapterContextOf(this.#core, () => this.url).connect(options, remote)
     },

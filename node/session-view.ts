@@ -136,7 +136,7 @@ export function sessionViewOf({ gateway, replica, members }: NodeCore, id: numbe
   const allowedAmong = (member: ViewMember, names: Iterable<string>) =>
     filterInSlices(names, (name) => allows(member, name))
   const showsTransaction = (member: ViewMember, { name, user }: TransactionInfo) =>
-    gateway.session(id)?.user.name === user || allows(member, name)
+    gateway.session(id)?.principal === user || allows(member, name)
   return {
     allows,
     may: (need, name) => gateway.session(id)?.may(need, name) === true,

@@ -15,6 +15,8 @@ export const featureVersions = {
   deadLetterStrategies: 10,
   /** The claims `o`, `ou` and `ca` in a trust rule for certificates. */
   authorityClaims: 10,
+  /** Placeholders in the patterns of permissions. */
+  placeholders: 10,
   /** Nodes relay a requester's feedback, which streams need, and list the responders. */
   requestFeedback: 10,
   /** The membership has the members' addresses, and nodes join and leave by themselves. */

@@ -131,6 +131,13 @@ export const limits = {
   trustCharsMax: 5_000_000,
   /** The most patterns in one permission of a user. */
   permissionPatternsMax: 1_000,
+  /** How many claims the placeholders of one user may name. */
+  placeholderClaimsMax: 8,
+  /** The size of a placeholder's value, with its escapes. A longer one counts as missing. */
+  placeholderBytesMax: 200,
+  /** Of how many sessions the cluster remembers who has sent their jobs: for one principal with claims, and in all. */
+  sendersPerPrincipalMax: 100,
+  sendersMax: 200_000,
   /** Each deletion is compared with all protected patterns. */
   protectedPatternsMax: 256,
   /** The most patterns in the permissions of all users. */

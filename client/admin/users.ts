@@ -7,6 +7,7 @@ import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type AccessKey, accessKeyProblem, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
+import { patternsWithBraces } from '../../wire/model/permissions/placeholders.ts'
 import {
   type DeniedPatterns,
   patternPermissions,
@@ -49,7 +50,10 @@ export interface UserChanges {
    * all match. The issuer is a name in the node option `issuers`, or `certificate`.
    */
   readonly trust?: Readonly<Record<string, true | null>> | undefined
-  /** The user's permissions. Each one that is named here is replaced. An empty list or `false` removes it. */
+  /**
+   * The user's permissions. Each one that is named here is replaced. An empty list or `false` removes it. A pattern may
+   * have placeholders, such as `inbox.{{sub}}.#`.
+   */
   readonly rights?: UserRights | undefined
   /**
    * Exceptions from the permissions: names that match these patterns are denied. Each list that is named here is
@@ -109,6 +113,17 @@ export async function untilRulesApply(
   )
 }
 
+/** Waits until the cluster's machine version has placeholders. An earlier one would take them for ordinary words. */
+export async function untilPlaceholdersApply(
+  { machineVersion }: Session,
+  users: readonly Pick<UserChanges, 'rights' | 'denied'>[],
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (users.every((user) => patternsWithBraces(user).length === 0)) return
+  await machineVersion.until(featureVersions.placeholders, 'placeholders in permissions', timeoutMs, signal)
+}
+
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
   const signal = rejectUnknown('users', options)
   return (await session.requests.query('users', { consistent: true }, { signal })).users
@@ -144,6 +159,7 @@ export async function setUser(
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = rejectUnknown('setUser', options)
   await untilRulesApply(session, Object.keys(defined(trust ?? {})), settings.publishTimeoutMs, signal)
+  await untilPlaceholdersApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
   await preventLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : session.requests.query(what, { secret }, { signal })

@@ -1,5 +1,5 @@
 /** Finds the state of one job in its queue, among the queue's results, among its dead letters, or in its flow. */
-import { MeshError } from '../../wire/errors.ts'
+import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
 import { jobStates } from '../../wire/model/job.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
@@ -54,12 +54,14 @@ export async function statusOf(
     return { state: 'running', ...defined({ id: processing.id, processingList: processing.list }) }
   if (queued !== undefined && queued.state !== 'in-flight') return queuedStatus(queued)
 
-  const stats = await session.requests.query('queue', { name, consistent: true }, { signal })
-  const job = stats.results ? await jobs.get(queued?.id ?? selector, { signal }) : undefined
-  if (job !== undefined) return jobStatus(job)
+  // A client that may only follow its own jobs does not see the queue's settings.
+  const stats = await session.requests.query('queue', { name, consistent: true }, { signal }).catch(unless('Forbidden'))
+  const result = () => jobs.get(queued?.id ?? selector, { signal })
+  const job = stats === undefined ? await result().catch(unless('Precondition')) : stats.results && (await result())
+  if (job) return jobStatus(job)
   if (queued !== undefined) return queuedStatus(queued)
 
-  const deadLetter = stats.deadLetter || DEAD_LETTERS
+  const deadLetter = stats?.deadLetter || DEAD_LETTERS
   if (typeof deadLetter === 'string') {
     for (const queue of new Set([deadLetter, DEAD_LETTERS])) {
       const dead = await locate(queue, name).catch(unlessInvisible)
@@ -94,7 +96,11 @@ export function jobStatus({ state, timestamp: _, ...job }: Job): JobStatus {
   return state === 'failed' || state === 'rejected' ? { state: 'failed', ...job, reason: state } : { state, ...job }
 }
 
-export function unlessInvisible(error: unknown): undefined {
-  if (error instanceof MeshError && (error.code === 'NotFound' || error.code === 'Forbidden')) return undefined
-  throw error
+function unless(...codes: ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (error instanceof MeshError && codes.includes(error.code)) return undefined
+    throw error
+  }
 }
+
+export const unlessInvisible = unless('NotFound', 'Forbidden')

@@ -35,7 +35,8 @@ export function PermissionFields({ rights }: { readonly rights: UserRights }) {
       ))}
       <p class="quiet">
         Separate several names with spaces. <code>*</code> stands for one word, <code>#</code> for any number, and{' '}
-        <code>shop-*</code> for every name with that prefix.
+        <code>shop-*</code> for every name with that prefix. After the first word, <code>{'{{user}}'}</code> stands for
+        the user's name, and a word such as <code>{'{{sub}}'}</code> for that claim of the token or certificate.
       </p>
       {Object.entries(patterns).map(([permission, text]) => (
         <PatternField key={permission} name={permission} value={rights[permission as Permission]}>

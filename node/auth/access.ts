@@ -6,13 +6,19 @@
  * at once, for open connections too. A token from the configuration grants all permissions. While the node has no
  * tokens and the cluster has no users, every caller has all permissions.
  */
+
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
-import { isAllowed, missingToPublish, type Need, type StreamNames } from '../../wire/model/permissions/decisions.ts'
+import {
+  isAllowed,
+  missingToPublish,
+  type NamedPermissions,
+  type Need,
+  type StreamNames,
+} from '../../wire/model/permissions/decisions.ts'
 import { refusalText } from '../../wire/model/permissions/refusals.ts'
-import type { Permissions } from '../../wire/model/permissions/types.ts'
 import { CERTIFICATE_ISSUER, type Identity } from '../../wire/model/trust.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { systemClock } from '../base/clock.ts'
@@ -23,6 +29,7 @@ import { deadlineOf, describeIdentity, type VerifiedIdentity } from './identity.
 import { InvalidToken, type Issuers } from './issuers.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
+import { principalFor } from './principal.ts'
 import { deriveVerifiers, type ScramHash, type ScramVerifier, unmatchableVerifier, verifierIn } from './scram.ts'
 
 /** The maximum number of users whose verified passwords are cached. */
@@ -63,11 +70,13 @@ export interface User {
   readonly proof?: string
   /** Set if the caller has logged in with an identity that the user trusts. */
   readonly identity?: VerifiedIdentity
+  /** Set if the user's placeholders name claims: the name with that identity's values. Read it with `principalOf`. */
+  readonly principal?: string | undefined
   /** When the login of that identity ends, in milliseconds since 1970. */
   readonly deadlineMs?: number
 }
 
-export interface KnownUser extends Permissions {
+export interface KnownUser extends NamedPermissions {
   readonly name: string
   /** The scrypt hash of the user's password; empty if the user has no password. */
   readonly password: string
@@ -76,12 +85,15 @@ export interface KnownUser extends Permissions {
   readonly tokens: ReadonlyMap<string, string>
   readonly accessKeys: ReadonlySet<string>
   readonly trust: { has(rule: string): boolean }
+  /** The claims that the user's placeholders name, sorted. */
+  readonly claims: readonly string[]
 }
 
 /** Looks up the users of the cluster. The state machine implements it. */
 export interface UserDirectory extends StreamNames {
   readonly count: number
   get(name: string): KnownUser | undefined
+  permissionsOf(principal: string): NamedPermissions | undefined
   withToken(digest: string): KnownUser | undefined
   withAccessKey(id: string): KnownUser | undefined
   /** All trust rules that match the identity. */
@@ -113,6 +125,7 @@ const tokenHolder: User = { name: '', kind: 'tokenHolder' }
 const noUsers: UserDirectory = {
   count: 0,
   get: () => undefined,
+  permissionsOf: () => undefined,
   withToken: () => undefined,
   withAccessKey: () => undefined,
   trusting: () => [],
@@ -223,8 +236,28 @@ export class Access {
     const names = [...new Set(matches.map(({ user }) => user))]
     if (names.length === 0) throw reject(`no user trusts this ${kind}`)
     const chosen = names.length === 1 ? matches[0] : matches.find(({ user }) => user === named)
-    if (chosen !== undefined) return { name: chosen.user, kind: 'user', proof: chosen.rule, identity, deadlineMs }
+    if (chosen !== undefined) {
+      const principal = this.#principalFor(chosen.user, identity)
+      return {
+        name: chosen.user,
+        kind: 'user',
+        proof: chosen.rule,
+        identity,
+        deadlineMs,
+        ...(principal && { principal }),
+      }
+    }
     throw reject(`several users trust this ${kind}, so name one of them: ${names.slice(0, NAMED_USERS_MAX).join(', ')}`)
+  }
+
+  #principalFor(name: string, identity: Identity): string | undefined {
+    const claims = this.#users.get(name)?.claims
+    return claims?.length ? principalFor(name, claims, identity) : undefined
+  }
+
+  /** Whether the user's placeholders have come to name other claims since this login. */
+  hasOutdatedClaims({ name, identity, principal }: User): boolean {
+    return identity !== undefined && this.#principalFor(name, identity) !== principal
   }
 
   /** The time from now until a time of the wall clock. */
@@ -333,7 +366,7 @@ export class Access {
       case 'tokenHolder':
         return true
       case 'user':
-        return isAllowed(this.#users.get(user.name), permission, subject, this.#users)
+        return isAllowed(this.permissionsOf(principalOf(user)), permission, subject, this.#users)
     }
   }
 
@@ -341,18 +374,20 @@ export class Access {
    * Returns the permission to check before the user publishes on the topic. If a required permission is missing, that
    * permission is returned, so that the check fails and names it. Otherwise the result is `publish`.
    */
-  needToPublish({ kind, name }: User, topic: string): Need {
-    return (kind === 'user' && missingToPublish(this.#users.get(name), topic, this.#users)) || 'publish'
+  needToPublish(user: User, topic: string): Need {
+    return (
+      (user.kind === 'user' && missingToPublish(this.permissionsOf(principalOf(user)), topic, this.#users)) || 'publish'
+    )
   }
 
-  permissionsOf(name: string): Permissions | undefined {
-    return this.#users.get(name)
+  permissionsOf(principal: string): NamedPermissions | undefined {
+    return this.#users.permissionsOf(principal)
   }
 
   require(user: User, permission: Need, subject?: string): void {
     if (this.may(user, permission, subject)) return
-    const known = user.kind === 'user' ? this.#users.get(user.name) : undefined
-    throw new MeshError('Forbidden', refusalText(user.name, known, permission, subject, this.#users))
+    const known = user.kind === 'user' ? this.permissionsOf(principalOf(user)) : undefined
+    throw new MeshError('Forbidden', refusalText(principalOf(user), known, permission, subject, this.#users))
   }
 
   audit(user: User, entry: Omit<AuditEntry, 'by'>): void {
@@ -430,6 +465,11 @@ export class Access {
     if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear()
     this.#verified.set(name, presented)
   }
+}
+
+/** Who owns what the caller creates, and whose values fill the user's placeholders. */
+export function principalOf({ name, principal }: User): string {
+  return principal ?? name
 }
 
 /** The fields of an audit line that say who acted. */

@@ -12,8 +12,9 @@ import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { encodeSessionFrame } from '../../wire/frames/session.ts'
+import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import { Protocol } from '../../wire/model/protocol-defaults.ts'
-import type { Access, Credentials, User } from '../auth/access.ts'
+import { type Access, type Credentials, principalOf, type User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
 import { SendBudget } from '../base/send-budget.ts'
 import { StallWatch } from '../base/stall-watch.ts'
@@ -392,7 +393,7 @@ export class Gateway implements ClientEffects {
     const session = this.#sessions.get(to.session)
     if (session !== undefined) return session.audit.applied(effect)
     logAudit(this.#options.config.logger, {
-      by: user || 'tokenHolder',
+      by: userNameOf(user) || 'tokenHolder',
       from: 'a closed connection',
       action,
       subject,
@@ -421,7 +422,7 @@ export class Gateway implements ClientEffects {
     // An adapter's session cannot reconnect, so it gets no lease and ends as soon as it is detached. With a lease, it
     // would keep its exclusive queues, and the client's next connection could not declare them again.
     const leaseMs = handshake.socket.isFinal === true ? 0 : sessionLeaseMs
-    const { name: user, identity } = handshake.user
+    const [user, { identity }] = [principalOf(handshake.user), handshake.user]
     const of = { ...(user !== '' && { user }), ...(identity !== undefined && { trusted: true }) }
     const { protocol = Protocol.sdk } = handshake.socket
     const local = handshake.socket.isLocal === true && { isLocal: true }

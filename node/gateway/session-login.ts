@@ -52,19 +52,26 @@ export class SessionLogin {
     if (!this.#access.isCurrent(this.#user)) {
       this.#flush()
       this.#socket.fail(new MeshError('Unauthorized', this.#whyEnded()))
+    } else if (this.#access.hasOutdatedClaims(this.#user)) {
+      // The credentials are still valid, so the client should connect again. It then gets a new session.
+      this.#flush()
+      this.#socket.fail(new MeshError('Connection', "the user's placeholders name other claims now"))
     } else if (deadlineMs !== undefined) {
       const delayMs = Math.min(CHECK_MS, Math.max(1, this.#access.remainingMs(deadlineMs)))
       this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.check())
     }
   }
 
-  /** Rejects like `Access.authenticate`, with Forbidden for another user, or with SessionLost. The login then stays. */
+  /** Rejects like `Access.authenticate`, with Forbidden for another principal, or with SessionLost. The login then stays. */
   async renew(credentials: Credentials): Promise<User> {
     const { name, kind } = this.#user
     const user = await this.#access.authenticate({ ...credentials, isRenewal: true }, this.#socket.address)
     if (!this.#socket.open) throw new MeshError('SessionLost', 'the session has ended')
     if (user.name !== name || user.kind !== kind) {
       throw new MeshError('Forbidden', 'the new token belongs to another user than the connection')
+    }
+    if (user.principal !== this.#user.principal) {
+      throw new MeshError('Forbidden', "the new token has other values for the user's placeholders than the connection")
     }
     this.#user = user
     this.check()

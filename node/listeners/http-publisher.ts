@@ -1,11 +1,12 @@
 /**
  * Publishes the messages that arrive over HTTP (admin/publish.ts). It uses in-process SDK clients, so they take the
  * same path as all other messages. Most callers share one client. A message counts toward the quotas of its session's
- * user, so a user with such quotas gets a client of its own.
+ * user, so a user with such quotas gets a client of its own. So does a principal with claims, which may follow
+ * the jobs that it has sent.
  */
 import type { Client, PublishOptions } from '../../client/index.ts'
 import type { Clock } from '../../raft/index.ts'
-import type { User } from '../auth/access.ts'
+import { principalOf, type User } from '../auth/access.ts'
 
 /**
  * The SDK client of a user is closed after this time without an HTTP request, because it counts as one of the user's
@@ -33,7 +34,7 @@ export class HttpPublisher {
   readonly #options: HttpPublisherOptions
   readonly #closing = new AbortController()
   /**
-   * The SDK clients that publish for HTTP callers. Each user and credential has its own client, because revoking a
+   * The SDK clients that publish for HTTP callers. Each principal and credential has its own client, because revoking a
    * credential ends its sessions. The key '' holds the client that callers share.
    */
   readonly #clients = new Map<string, Pooled>()
@@ -59,7 +60,9 @@ export class HttpPublisher {
       return client.publish(topic, body, options)
     }
     return this.#withClient(undefined, (shared) =>
-      this.#options.hasMessageQuotas(user.name) ? this.#withClient(user, send) : send(shared),
+      user.principal !== undefined || this.#options.hasMessageQuotas(user.name)
+        ? this.#withClient(user, send)
+        : send(shared),
     )
   }
 
@@ -73,7 +76,7 @@ export class HttpPublisher {
   }
 
   async #withClient<T>(user: User | undefined, use: (client: Client) => Promise<T>): Promise<T> {
-    const key = user === undefined ? '' : `${user.name} ${user.proof}`
+    const key = user === undefined ? '' : `${principalOf(user)}\n${user.proof}`
     const pooled = this.#clients.get(key) ?? this.#connect(key, user)
     pooled.cancelTimer?.()
     pooled.requests++

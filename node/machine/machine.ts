@@ -212,6 +212,7 @@ export class Machine {
     if (state.rules.resumesFlows && !previous.resumesFlows) reopenReturnedJobs(state)
     if (state.rules.hasResidentKeys && !previous.hasResidentKeys) raiseDefaultLimits(state)
     if (state.rules.sparesOtherProtocols && !previous.sparesOtherProtocols) restrictExistingPolicies(state)
+    if (state.rules.hasPlaceholders && !previous.hasPlaceholders) state.users.escapeStoredBraces()
     // Earlier versions have not recorded a restore. So any log that is long enough counts as restored.
     if (state.rules.recordsRestores && !previous.recordsRestores && state.appliedIndex >= RESTORED_INDEX_MIN)
       state.restoredAtMs = state.wallMs

@@ -2,8 +2,10 @@
  * Estimates how much memory each user's objects take, so that an operator finds the cause of a memory alarm. The
  * sizes are those of docs/operations/resources.md. Nothing but this report depends on them.
  */
+
 import { clusterLimits } from '../../wire/model/cluster-limits.ts'
 import type { MemoryShare } from '../../wire/model/management/memory.ts'
+import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import type { Quota } from '../../wire/model/quotas.ts'
 import { residentGroupsOf, usageOf } from './state/quotas.ts'
 import { keyDirectoryOf, type Queue, type State, type Stream } from './state/state.ts'
@@ -38,7 +40,8 @@ const BYTES_BY_QUOTA: Partial<Record<Quota, number>> = {
 /** Estimates the memory that each user's objects take. Yields after each object, so that the caller can pause. */
 export function* memoryShares(state: State): Generator<undefined, MemoryShare[]> {
   const shares = new Map<string, MemoryShare>()
-  const add = (user: string, what: string, bytes: number) => {
+  const add = (principal: string, what: string, bytes: number) => {
+    const user = userNameOf(principal)
     const share = shares.get(user) ?? { user, bytes: 0, largest: what, largestBytes: 0 }
     const largest = bytes > share.largestBytes && { largest: what, largestBytes: bytes }
     if (bytes > 0) shares.set(user, { ...share, ...largest, bytes: share.bytes + bytes })

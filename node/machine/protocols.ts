@@ -3,6 +3,7 @@
  * The core's own tables of commands, timers and checkpoint sections include the rows from here.
  */
 
+import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import * as audit from './commands/audit.ts'
 import * as passes from './commands/memory-alarm.ts'
 import * as needs from './commands/permissions.ts'
@@ -144,9 +145,9 @@ export function createState(): State {
     hasKafkaOffsets: ({ name }) => [...kafka.consumerGroups.byName.values()].some(({ offsets }) => offsets.has(name)),
     hasKafkaGroups,
     usage: {
-      redisGroups: (user) => redis.byCreator.get(user)?.groups ?? 0,
-      redisConsumers: (user) => redis.byCreator.get(user)?.consumers ?? 0,
-      redisPendingEntries: (user) => redis.byCreator.get(user)?.pending ?? 0,
+      redisGroups: (user) => redis.byCreator.get(userNameOf(user))?.groups ?? 0,
+      redisConsumers: (user) => redis.byCreator.get(userNameOf(user))?.consumers ?? 0,
+      redisPendingEntries: (user) => redis.byCreator.get(userNameOf(user))?.pending ?? 0,
       committedOffsets: (user) => kafka.consumerGroups.offsetsByUser.of(user),
       groupMembers: (user) => kafka.consumerGroups.membersByUser.of(user),
       producers: (user) => kafka.producers.rowsByUser.of(user),

@@ -57,7 +57,9 @@ export interface FrameSocket {
    * The user whose login the node has already verified, as `Access` returned it. Pass it on whole: a trusted identity has
    * its deadline in further fields. Only an in-process socket can have this field.
    */
-  readonly verifiedUser?: { readonly name: string; readonly proof?: string } | undefined
+  readonly verifiedUser?:
+    | { readonly name: string; readonly principal?: string | undefined; readonly proof?: string }
+    | undefined
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
   /** The part of `bufferedBytes` that is in an adapter's socket. The adapter counts it toward the send budget. */

@@ -438,7 +438,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       if (nameProblem !== undefined) return ['Validation', nameProblem]
       this.#goodTopic = topic
     }
-    if (!session.may('publish', topic)) return ['Forbidden', missingPermission(session.user.name, 'publish', topic)]
+    if (!session.may('publish', topic)) return ['Forbidden', missingPermission(session.principal, 'publish', topic)]
     if (!session.hasRoomForRequests) return ['Overloaded', 'the client reads too slowly']
     return undefined
   }

@@ -1,4 +1,5 @@
 /** Lists the responders of the cluster by their patterns, with the figures that all members have of their requests. */
+
 import type { Clock } from '../../raft/index.ts'
 import type { SortedPaging } from '../../wire/frames/queries.ts'
 import {
@@ -10,6 +11,7 @@ import {
   sumOf,
 } from '../../wire/model/management/request-counts.ts'
 import type { MemberRequests, RequestFigures, Service, ServicePage } from '../../wire/model/management/services.ts'
+import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { keyFor, searching, topKOf } from '../gateway/queries/listings.ts'
 import type { Listener, Machine } from '../machine/index.ts'
@@ -96,7 +98,7 @@ export async function listServices(
     const shown = listeners.sort((a, b) => sumsOf(b).errors - sumsOf(a).errors).slice(0, INSTANCES_MAX)
     const instances = shown.map((each) => {
       const { name: client = '', user = '' } = machine.sessions.get(each.session) ?? {}
-      return { session: each.session, client, user, node: each.to.node, ...sumsOf(each).figures }
+      return { session: each.session, client, user: userNameOf(user), node: each.to.node, ...sumsOf(each).figures }
     })
     services.push({ pattern, instanceCount: listeners.length, instances, ...sums.figures })
   })

@@ -20,6 +20,7 @@ function hashOf(password: string): Promise<string> {
 
 /** The users of a cluster, as the test changes them. */
 class Users implements UserDirectory {
+  permissionsOf = (name: string) => this.get(name)
   readonly all = new Map<string, KnownUser>()
 
   get count(): number {
@@ -50,6 +51,7 @@ class Users implements UserDirectory {
       scram: '',
       tokens: digests,
       accessKeys: new Set(),
+      claims: [],
       trust: new Set(),
       rights,
     })

@@ -44,10 +44,15 @@ export class IdentityProvider {
 
   /** The provider is closed after the test. */
   static async start(): Promise<IdentityProvider> {
+    return closeAfterTest(await IdentityProvider.listen())
+  }
+
+  /** For a provider that several tests share. The caller closes it. */
+  static async listen(): Promise<IdentityProvider> {
     const provider = new IdentityProvider()
     await once(provider.#server.listen(0, '127.0.0.1'), 'listening')
     provider.url = `http://127.0.0.1:${(provider.#server.address() as AddressInfo).port}/realms/staff`
-    return closeAfterTest(provider)
+    return provider
   }
 
   /** The node option `issuers`, with this provider as `corp`. */

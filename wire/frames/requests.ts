@@ -81,6 +81,8 @@ export interface Caller {
   readonly issuer?: string
   /** The token's `sub`, or the certificate's subject and alternative names. */
   readonly subject?: string
+  /** If the user's permissions have placeholders for claims: the words that they stand for, such as `{ sub: 'ann' }`. */
+  readonly placeholders?: Readonly<Record<string, string>>
 }
 
 /** The details of a responder's error that the requester gets, in addition to the message. */

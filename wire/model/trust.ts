@@ -112,6 +112,14 @@ export function claimValues({ issuer, claims }: Identity, claim: string): string
   return issuer === CERTIFICATE_ISSUER && claim === 'dns' ? texts.map(foldedHost) : texts
 }
 
+/** The value of a claim that is one string or one integer. A certificate has a list for each of its fields. */
+export function singleClaim(identity: Identity, claim: string): string | undefined {
+  const found = lookUp(identity.claims, claim)?.values ?? []
+  const [value] = identity.issuer === CERTIFICATE_ISSUER ? found.flat() : found
+  const texts = typeof value === 'string' || Number.isInteger(value) ? claimValues(identity, claim) : []
+  return texts.length === 1 ? texts[0] : undefined
+}
+
 /** DNS ignores the case of ASCII letters, and of no others. */
 function foldedHost(name: string): string {
   return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())

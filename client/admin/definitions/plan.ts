@@ -8,6 +8,7 @@ import { defaultOf, LIMIT_NAMES, type LimitName } from '../../../wire/model/clus
 import { withoutStrategy } from '../../../wire/model/dead-letter-strategy.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { covers, overlaps } from '../../../wire/model/permissions/patterns.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { plainPermissions } from '../../../wire/model/permissions/types.ts'
 import { amqpDefaultsOf, type DefaultName, Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { ClusterDefinitions, DefinitionChange, DefinitionKind, Definitions, FieldChange } from './definitions.ts'
@@ -198,7 +199,7 @@ class Planner {
   /** An orphaned schedule stays so only if the file names its former owner, and that user is still missing. */
   #takesOverOrphan({ name, fields: { owner } }: Row, present: Row | undefined): boolean {
     if (!this.#cluster.orphaned.has(name)) return false
-    const key = keyOf({ kind: 'user', name: owner as string })
+    const key = keyOf({ kind: 'user', name: userNameOf(String(owner ?? '')) })
     return owner !== present?.fields.owner || this.#before.has(key) || this.#file.has(key)
   }
 
@@ -257,7 +258,7 @@ class Planner {
           `${alternate ? 'alternate' : 'settings.deadLetter'} names the exchange '${exchange}', which would be pruned`,
         )
       }
-      if (!removed.has(keyOf({ kind: 'user', name: owner as string }))) continue
+      if (!removed.has(keyOf({ kind: 'user', name: userNameOf(String(owner ?? '')) }))) continue
       if (this.#file.has(key)) this.#problem(row, `its owner '${owner}' would be pruned; name another owner`)
       else this.#warnings.add(`the schedule '${row.name}' will be paused, since its owner '${owner}' is pruned`)
     }

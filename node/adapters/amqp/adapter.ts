@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net'
 import { RawClient } from '../../../client/raw/index.ts'
 import { limits } from '../../../wire/limits.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { socketIdentity } from '../../auth/identity.ts'
 import { every, systemClock } from '../../base/clock.ts'
 import { packageVersion } from '../../base/version.ts'
@@ -46,8 +47,8 @@ class AmqpHandler implements ProtocolHandler {
     this.#host = host
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
-    const localReplies = new LocalReplies((name, address) => {
-      return !access.hasUsers || access.may({ name, kind: 'user' }, 'write', address)
+    const localReplies = new LocalReplies((principal, address) => {
+      return !access.hasUsers || access.may({ name: userNameOf(principal), principal, kind: 'user' }, 'write', address)
     })
     const services = {
       config,

@@ -1,5 +1,6 @@
 /** Describes connections for CLIENT INFO and CLIENT LIST. Each node describes its own (ADR 57). */
 
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { systemClock } from '../../base/clock.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import { formatHostPort } from '../../config/address.ts'
@@ -50,7 +51,7 @@ export function describeClient(connection: Connection): string {
     omem: socket.writableLength,
     'tot-mem': socket.readableLength + (queued?.bytes ?? 0) + heldBytesOf(connection) + socket.writableLength,
     cmd: details.command?.toLowerCase() ?? 'NULL',
-    user: (userOf(connection) || 'default').replace(/[^!-~]/g, '?'),
+    user: (userNameOf(userOf(connection) ?? '') || 'default').replace(/[^!-~]/g, '?'),
     resp: connection.version,
     'lib-name': details.library['LIB-NAME'],
     'lib-ver': details.library['LIB-VER'],

@@ -137,7 +137,7 @@ export class ConnectionLogin {
     if (this.#user?.identity !== undefined) {
       // The token may have expired. The new session checks nothing, so no further request of the client may run.
       this.#onLost()
-      this.#login = { formerUser: this.#user.name }
+      this.#login = { formerUser: this.#user.name, principal: this.#user.principal }
     }
     return this.#connect(this.#login!, '', () => wrongPassword)
   }

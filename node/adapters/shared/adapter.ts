@@ -117,7 +117,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly isTrusted: (identity: Identity) => Promise<boolean>
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
   readonly may: (session: number, need: Need, subject?: string) => boolean
-  /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */
+  /** The principal of a session: empty if it has no user, and undefined once the session is no longer attached here. */
   readonly userOf: (session: number) => string | undefined
   /** The current login of a session, with its identity and deadline. Undefined once it is no longer attached here. */
   readonly loginOf: (session: number) => User | undefined

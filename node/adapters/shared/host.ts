@@ -132,7 +132,7 @@ async function connectWithLogin(
   const verifiedUser =
     'verifier' in login
       ? await node.access.authenticateScram(login.user, login.verifier, login.isRight, remote.address)
-      : { name: login.formerUser, proof: FORMER_LOGIN }
+      : { name: login.formerUser, principal: login.principal, proof: FORMER_LOGIN }
   return node.connect({ name, ...CLIENT_SETTINGS }, Object.assign(remote, { verifiedUser }))
 }
 

@@ -29,6 +29,7 @@ export interface ScramLogin {
  */
 export interface FormerLogin {
   readonly formerUser: string
+  readonly principal?: string | undefined
 }
 
 /**

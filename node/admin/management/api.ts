@@ -6,6 +6,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
+import { principalOf } from '../../auth/access.ts'
 import { systemClock } from '../../base/clock.ts'
 import { hasClosed } from '../../base/stall-watch.ts'
 import { columnsOf } from './columns.ts'
@@ -97,7 +98,7 @@ export class ManagementApi {
       await setTimeout(POLL_MS, undefined, { ref: false })
     }
     const limiter = reads === 'session' ? this.#sessions : reads === 'all queues' ? this.#scans : undefined
-    await (limiter === undefined ? answer() : limiter.run(user.name, answer))
+    await (limiter === undefined ? answer() : limiter.run(principalOf(user), answer))
   }
 
   /** An autoscaler must not act on the outdated counts of a node that is cut off or catching up. */

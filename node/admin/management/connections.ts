@@ -2,9 +2,11 @@
  * `/api/connections`: lists and closes the AMQP connections of all nodes. The replica knows their sessions, and each
  * member is asked for the details of its own sockets.
  */
+
 import { MeshError } from '../../../wire/errors.ts'
 import type { ConnectionRow } from '../../../wire/frames/queries.ts'
-import { actorOf } from '../../auth/access.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { actorOf, principalOf } from '../../auth/access.ts'
 import { parseHostPort } from '../../config/address.ts'
 import { logAudit } from '../../logging/audit.ts'
 import { notFound, notPermitted, unavailable } from './errors.ts'
@@ -30,7 +32,7 @@ export async function listConnections(call: Call, selection: Selection = {}): Pr
   if (vhost !== undefined) view.checkHost(vhost)
   const rows: Named[] = []
   await visitAll(await find(call, selection.name, user), (connection) => {
-    if (!view.observes && connection.user !== user) return
+    if (!view.observes && connection.user !== principalOf(call.user)) return
     const isWanted = vhost === undefined || connection.amqp?.virtualHost === vhost
     if (isWanted && connection.address !== undefined) rows.push(rowOf(connection))
   })
@@ -109,7 +111,7 @@ function nameOf({ address, node, session }: ConnectionRow): string {
 
 /** A connection without a user has logged in as `guest`, or with a node's token. */
 function userOf({ user }: Pick<ConnectionRow, 'user'>): string {
-  return user || 'guest'
+  return userNameOf(user) || 'guest'
 }
 
 function rowOf(connection: ConnectionRow) {

@@ -1,4 +1,5 @@
 /** The virtual hosts, queues and streams that the user of a request may see. */
+
 import { decodeName } from '../../../wire/model/name-escape.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
@@ -10,6 +11,7 @@ import {
   prefixOf,
   ROOT_HOST,
 } from '../../../wire/model/virtual-host.ts'
+import { principalOf } from '../../auth/access.ts'
 import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
 import { visitAll } from './slices.ts'
@@ -92,7 +94,7 @@ export class View {
   /** A user sees a virtual host by the same rule that admits an AMQP connection to it. */
   #seesHost(vhost: string): boolean {
     if (this.observes) return true
-    const permissions = this.#machine.users.get(this.#call.user.name)
+    const permissions = this.#machine.users.permissionsOf(principalOf(this.#call.user))
     if (vhost === ROOT_HOST) return permissions === undefined || !isConfinedToHosts(permissions, this.#prefixes)
     return permissions !== undefined && mayUseHost(permissions, prefixOf(vhost))
   }

@@ -1,4 +1,5 @@
 /** Decides and explains `meshmq user can`, by the same rules as the cluster. */
+
 import type { UserInfo } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
@@ -12,6 +13,8 @@ import {
   type Need,
   type StreamNames,
 } from '../../../wire/model/permissions/decisions.ts'
+import { claimsIn, resolvePermissions } from '../../../wire/model/permissions/placeholders.ts'
+import { placeholdersOf } from '../../../wire/model/permissions/principal.ts'
 import { missingPermission, refusalText } from '../../../wire/model/permissions/refusals.ts'
 import {
   isPlainPermission,
@@ -19,6 +22,8 @@ import {
   patternPermissions,
   plainPermissions,
 } from '../../../wire/model/permissions/types.ts'
+import { issuerOfRule } from '../../../wire/model/trust.ts'
+import { principalFor } from '../../auth/principal.ts'
 
 /**
  * An action that `meshmq user can` checks. Besides the permissions there is `delete`: the permission `configure` allows
@@ -36,6 +41,26 @@ export const canKinds = ['stream', 'group'] as const
 export interface Decision extends Partial<DecidingPattern> {
   readonly isAllowed: boolean
   readonly reason: string
+}
+
+/**
+ * Fills the user's placeholders with claims that are given as `NAME=VALUE`. `missing` are the claims that they name in
+ * vain. Throws MeshError Validation.
+ */
+export function withClaims(user: UserInfo, given: readonly string[] = []): { user: UserInfo; missing: string[] } {
+  const pairs = given.map((claim) => {
+    const [, name, value] = /^([^=]+)=(.*)$/s.exec(claim) ?? []
+    if (name === undefined) throw new MeshError('Validation', `--claim '${claim}' does not have the form NAME=VALUE`)
+    return [name, value]
+  })
+  const claims = claimsIn(user)
+  const identity = {
+    issuer: issuerOfRule(user.trust?.[0] ?? ':'),
+    claims: { email_verified: true, ...Object.fromEntries(pairs) },
+  }
+  const principal = principalFor(user.user, claims, identity)
+  const missing = claims.filter((claim) => !Object.hasOwn(placeholdersOf(principal), claim))
+  return { user: { ...user, ...resolvePermissions(user, principal) }, missing }
 }
 
 /**

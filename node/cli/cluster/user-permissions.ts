@@ -9,7 +9,8 @@ import {
   isAllowed,
   sharedSourceOf,
 } from '../../../wire/model/permissions/decisions.ts'
-import { includesPattern, sharesNames } from '../../../wire/model/permissions/patterns.ts'
+import { sharesNames } from '../../../wire/model/permissions/patterns.ts'
+import { forAnyValue, includesForEachValue } from '../../../wire/model/permissions/placeholders.ts'
 import {
   finePermissions,
   isFinePermission,
@@ -34,7 +35,7 @@ interface Patterns {
 /** Throws MeshError Precondition if a denied pattern would still block a part of the requested permissions. */
 export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
   const changes = changesOf(user, requested, true, (permission, { allowed, denied }, patterns) => {
-    const left = denied.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
+    const left = denied.filter((each) => !patterns.some((pattern) => includesForEachValue(pattern, each)))
     // A denial of `queues` also blocks `read`, `write` and `configure`.
     for (const each of [...left, ...(isFinePermission(permission) ? (user.denied?.queues ?? []) : [])]) {
       const blocked = patterns.find((pattern) => sharesNames(each, pattern))
@@ -57,8 +58,9 @@ export function allow(user: UserInfo, requested: UserRights): PermissionChanges 
 export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (permission, { allowed, denied }, patterns) => {
-    const left = allowed.filter((each) => !patterns.some((pattern) => includesPattern(pattern, each)))
-    const isGiven = (by: readonly string[], pattern: string) => by.some((each) => sharesNames(each, pattern))
+    const left = allowed.filter((each) => !patterns.some((pattern) => includesForEachValue(pattern, each)))
+    const isGiven = (by: readonly string[], pattern: string) =>
+      by.some((each) => sharesNames(forAnyValue(each), forAnyValue(pattern)))
     // The permission `queues` includes `read`, `write` and `configure`. Denying `queues` denies all three.
     const related = isFinePermission(permission)
       ? (['queues'] as const)

@@ -20,7 +20,7 @@ import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readNewPassword } from '../io/password-prompt.ts'
 import { parseSize } from '../io/size.ts'
-import { canActions, canKinds, explain } from './user-can.ts'
+import { canActions, canKinds, explain, withClaims } from './user-can.ts'
 import { allow, deny } from './user-permissions.ts'
 import { checkDroppedRules, type TrustOptions, trustChangesOf, trustWarnings } from './user-trust.ts'
 
@@ -123,6 +123,7 @@ export function addUserCommands(program: Command): void {
     .addOption(
       new Option('--kind <kind>', "also apply the patterns for this kind, which Kafka's ACLs create").choices(canKinds),
     )
+    .option('--claim <name=value>', "a claim of the token, for the user's placeholders; repeatable", collect)
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq user can reports read shop.orders'))
   addSessionOptions(can).action(explainPermission)
@@ -321,10 +322,16 @@ async function explainPermission(
   name: string,
   action: (typeof canActions)[number],
   subject: string | undefined,
-  options: SessionOptions & { readonly kind?: (typeof canKinds)[number]; readonly json?: boolean },
+  options: SessionOptions & {
+    readonly kind?: (typeof canKinds)[number]
+    readonly claim?: readonly string[]
+    readonly json?: boolean
+  },
 ): Promise<void> {
   const decision = await withClient(options, async (client) => {
-    const user = await userNamed(client, name)
+    const { user, missing } = withClaims(await userNamed(client, name), options.claim)
+    if (missing.length > 0)
+      printNote(`the answer is for a login without ${missing.join(' and ')}: add --claim ${missing[0]}=VALUE`)
     const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
     const queues = subject === undefined || isStream ? [] : await client.admin.queues()
     const group = queues.find(({ queue }) => queue === subject)?.group

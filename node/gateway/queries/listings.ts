@@ -15,6 +15,7 @@ import type {
 } from '../../../wire/frames/queries.ts'
 import type { BullmqQueue } from '../../../wire/model/management/bullmq.ts'
 import type { NodeResources } from '../../../wire/model/management/member.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { inSlices, runInTimeSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
@@ -252,7 +253,7 @@ export class Listings {
     })
     const connections = selection.take().map(({ row }) => {
       const { session, name: client, user, attachment, consumers, listeners, unsettled } = row
-      return { session, client, user, node: attachment!.node, consumers, listeners, unsettled }
+      return { session, client, user: userNameOf(user), node: attachment!.node, consumers, listeners, unsettled }
     })
     return { total: selection.total, connections: await members.describe(connections) }
   }

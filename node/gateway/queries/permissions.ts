@@ -4,7 +4,9 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { ClusterStatus } from '../../../wire/model/management/cluster-status.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import { hasClaims, ownDedupId, placeholdersOf } from '../../../wire/model/permissions/principal.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions/refusals.ts'
+import type { MessageRef } from '../../../wire/model/queued-message.ts'
 import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import { describeIdentity } from '../../auth/identity.ts'
 import type { Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
@@ -45,6 +47,28 @@ export class QueryPermissions {
     return this.#machine.users.sourceOf(queue) === undefined || this.session.may('read', queue)
   }
 
+  /**
+   * Whether the client may follow these jobs without `read`: it is a principal with claims, may send to the queue, and
+   * has sent them itself. Its dedup ids name only its own messages.
+   */
+  follows(queue: string, jobs: readonly MessageRef[]): boolean {
+    if (!hasClaims(this.session.principal) || !this.session.may('write', queue)) return false
+    return jobs.length > 0 && jobs.every((job) => 'dedupId' in job || this.hasSent(job))
+  }
+
+  hasSent({ session }: { readonly session: number }): boolean {
+    return this.#machine.sessions.senderOf(session) === this.session.principal
+  }
+
+  /** Translates the client's dedup ids to the stored ones. A reader of the queue also finds those of other users. */
+  storedRefs(queue: string, refs: readonly MessageRef[] = []): readonly MessageRef[] {
+    const { principal } = this.session
+    if (!hasClaims(principal)) return refs
+    return refs.flatMap<MessageRef>((ref) =>
+      'dedupId' in ref ? [{ dedupId: ownDedupId(principal, ref.dedupId) }, ...(this.reads(queue) ? [ref] : [])] : ref,
+    )
+  }
+
   seesQueue(queue: string): boolean {
     return this.session.may('observe') || this.reads(queue)
   }
@@ -62,7 +86,7 @@ export class QueryPermissions {
   /** Without `observe`, a user sees the policies of the virtual hosts to which it may connect. */
   seesPoliciesOf(virtualHost: string): boolean {
     if (this.session.may('observe')) return true
-    const user = this.#machine.users.get(this.session.user.name)
+    const user = this.#machine.users.permissionsOf(this.session.principal)
     if (user === undefined || !this.session.may('see')) return false
     return virtualHost === ROOT_HOST
       ? !isConfinedToHosts(user, this.#machine.routing.prefixes)
@@ -80,7 +104,7 @@ export class QueryPermissions {
 
   /** Whether the user may access the dead letters that came from the queue `origin`, whichever queue holds them now. */
   seesOrigin(origin: string, formerOwner?: string): boolean {
-    return this.#machine.queues.mayHaveDeadLettersOf(this.session.user.name, origin, formerOwner)
+    return this.#machine.queues.mayHaveDeadLettersOf(this.session.principal, origin, formerOwner)
   }
 
   seesCopy({ queue, isDead, deaths: [last] }: MessageCopy): boolean {
@@ -114,9 +138,13 @@ export class QueryPermissions {
 
   /** Returns the part of the status that the user may see, and adds the user's own permissions to it. */
   status(status: ClusterStatus): ClusterStatus {
-    const { kind, name, identity } = this.session.user
-    const user = kind === 'user' ? this.#machine.users.get(name) : undefined
-    const login = { user: name, ...(identity && { identity: describeIdentity(identity) }) }
+    const { kind, name, identity, principal } = this.session.user
+    const user = kind === 'user' ? this.#machine.users.permissionsOf(this.session.principal) : undefined
+    const login = {
+      user: name,
+      ...(identity && { identity: describeIdentity(identity) }),
+      ...(principal && { placeholders: placeholdersOf(principal) }),
+    }
     const own = user && { permissions: { rights: user.rights, denied: user.denied }, login }
     if (this.session.may('observe')) return own === undefined ? status : { ...status, ...own }
     const { node, version, machine } = status
@@ -136,7 +164,7 @@ export class QueryPermissions {
   }
 
   #redrivesIn({ redrives = [] }: Pick<QueueStats, 'redrives'>): NonNullable<QueueStats['redrives']> {
-    return redrives.filter(({ user }) => user === this.session.user.name)
+    return redrives.filter(({ user }) => user === this.session.principal)
   }
 
   requireMessages(queue: string): void {

@@ -17,7 +17,7 @@ export function listSchedules(
   nowMs: number,
 ): SchedulePage {
   const { name = '', after = '', max = SCHEDULES_MAX } = query
-  const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.user.name
+  const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.principal
   const seesAll = session.may('observe') || session.may('manage')
   const all =
     name === '' ? machine.schedules.after(after) : [machine.schedules.get(name)].filter((each) => each !== undefined)

@@ -5,6 +5,7 @@
 
 import { MeshError } from '../../../wire/errors.ts'
 import type { LimitUsage } from '../../../wire/model/cluster-limits.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import type { QuotaInUse } from '../../../wire/model/quotas.ts'
 import type { KeyForm, RangeRest, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type {
@@ -120,7 +121,7 @@ export class RedisGateway {
   }
 
   quotasOf(user: string): readonly QuotaInUse[] {
-    return this.#replica.machine.users.quotas().filter((each) => each.user === user)
+    return this.#replica.machine.users.quotas().filter((each) => each.user === userNameOf(user))
   }
 
   withheldMessages(): readonly (readonly [name: string, count: number])[] {

@@ -8,7 +8,6 @@ import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { isCount, isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { memoryLevels } from '../../../wire/model/management/memory.ts'
-import { loginNameProblem } from '../../../wire/model/permissions/credentials.ts'
 import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
 import { isRange } from '../base/ranges.ts'
@@ -30,8 +29,9 @@ import {
   startBoot,
 } from '../lifecycle/sessions.ts'
 import { noteDisruption, protocolNodeCommands } from '../protocols.ts'
+import { principalProblem } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { currentAttachment } from '../state/state.ts'
+import { currentAttachment, type State } from '../state/state.ts'
 import type { Span } from '../stream/spans.ts'
 import { cleanerCommands } from './cleaning.ts'
 import { offloadingCommands } from './offloading.ts'
@@ -84,7 +84,7 @@ function requestAttachment(
   const { node, bootId, nonce } = fields
   const user = context.state.rules.hasUsers ? (fields.user ?? '') : ''
   const requester = { ...fields, user, trusted: context.state.rules.hasTrustRules && fields.trusted === true }
-  const rejection = !isUser(user)
+  const rejection = !isUser(context.state, user)
     ? invalid('the user has no valid name')
     : isRequester(requester)
       ? request(context, requester)
@@ -194,8 +194,8 @@ function isRequester(fields: BootFields): fields is RequesterFields {
   return isCount(fields.nonce) && isCount(fields.connection)
 }
 
-function isUser(value: Value): value is string {
-  return value === '' || (typeof value === 'string' && loginNameProblem('user', value) === undefined)
+function isUser(state: State, value: Value): value is string {
+  return value === '' || (typeof value === 'string' && principalProblem(state, value) === undefined)
 }
 
 function invalid(message: string): AttachRejection {

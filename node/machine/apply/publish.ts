@@ -10,6 +10,7 @@ import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-head
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attributeBitsIn, type CommonAttributes, DedupMode } from '../../../wire/message/attributes.ts'
+import { hasClaims, ownDedupId } from '../../../wire/model/permissions/principal.ts'
 import { ORDERED_COPY_ROUTING_COST } from '../base/constants.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
@@ -86,6 +87,7 @@ export function applyPublish(
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   usage.quotaOwner = quotaOwnerOf(context.state, session.user)
   usage.session = session.id
+  if (hasClaims(session.user)) context.state.senders.add(session.id, session.user)
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
     if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context.state, session, frame!)) {
@@ -306,7 +308,7 @@ function publishChecked(
   const isDebounced = mode === DedupMode.debounce
   const mayBeHeld = mode !== 0 || (frame.hasDedupIds && queues[0]?.jobIds !== undefined)
   const isFast = invalid === undefined && !reportsPositions && !mayBeHeld && isFastRoute(state, routed, attributes)
-  const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
+  const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic) + ownDedupId(session.user, '')) : undefined
   for (let i = from; i < rangeEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
     if (i === rangeEnd || (i > from && context.routing <= 0)) return i

@@ -9,6 +9,7 @@ import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { DedupMode, type MessageAttributes } from '../../../wire/message/attributes.ts'
+import { ownDedupId } from '../../../wire/model/permissions/principal.ts'
 import { DEBOUNCED_PER_TRANSACTION_MAX, ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
@@ -169,7 +170,8 @@ export function validate(
       break
     }
     const id = attributes?.dedupId
-    const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
+    const name =
+      id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + ownDedupId(session.user, id))
     const mode = attributes?.dedupMode
     if (mode === DedupMode.debounce && ++debounced > DEBOUNCED_PER_TRANSACTION_MAX) {
       rejection = {

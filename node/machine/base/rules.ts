@@ -487,6 +487,8 @@ const firstVersions = {
   hasAuthorityClaims: 10,
   /** A job's start, progress and error cause the effect `jobReported`. */
   announcesReports: 10,
+  /** Permissions may have placeholders, and a session's user may be a principal with claims. */
+  hasPlaceholders: 10,
   /** A client can claim deliveries (`SettleOutcome.claimed`), which stay in flight if it is detached for its silence. */
   keepsClaimedDeliveries: 10,
 } as const satisfies Record<string, number>

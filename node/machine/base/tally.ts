@@ -1,14 +1,23 @@
-/** A counter for each name, such as that of a user. The empty name is not counted, and a count of 0 takes no memory. */
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+
+/** A counter for each name. The empty name is not counted, and a count of 0 takes no memory. */
 export class Tally {
   readonly #counts = new Map<string, number>()
+  readonly #nameOf: (key: string) => string
 
-  of(name: string): number {
-    return this.#counts.get(name) ?? 0
+  /** By default the keys are principals, and those of one user share a counter. With `String`, each key has its own. */
+  constructor(nameOf = userNameOf) {
+    this.#nameOf = nameOf
   }
 
-  add(name: string, change: number): void {
-    if (name === '') return
-    const count = this.of(name) + change
+  of(key: string): number {
+    return this.#counts.get(this.#nameOf(key)) ?? 0
+  }
+
+  add(key: string, change: number): void {
+    if (key === '') return
+    const name = this.#nameOf(key)
+    const count = (this.#counts.get(name) ?? 0) + change
     if (count === 0) this.#counts.delete(name)
     else this.#counts.set(name, count)
   }

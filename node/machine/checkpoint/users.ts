@@ -46,7 +46,7 @@ export const userSections = {
         ...recordOf(QUOTAS, (quota) => quotas[quota]),
       })),
     restore(row, { state, users }) {
-      ensure(state.users.get(row.name) === undefined, `the user '${row.name}' is there twice`)
+      ensure(state.users.stored(row.name) === undefined, `the user '${row.name}' is there twice`)
       const user = state.users.add(row.name)
       user.password = row.password
       user.scram = row.scram
@@ -107,6 +107,11 @@ export const userSections = {
     columns: { user: text, session: integer },
     rows: ({ sessions }) => map(sessions, ({ id, user }) => (user === '' ? undefined : { user, session: id })),
     restore: ({ user, session }, { sessionUsers }) => sessionUsers.set(session, user),
+  }),
+  senders: table({
+    columns: { principal: text, session: integer },
+    rows: ({ state }) => map(state.senders, ([session, principal]) => ({ principal, session })),
+    restore: ({ principal, session }, { state }) => state.senders.add(session, principal),
   }),
 } satisfies Sections
 

@@ -5,6 +5,7 @@ import { isCount, isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import { ownDedupId } from '../../../wire/model/permissions/principal.ts'
 import type { MessageHandle, RememberedId } from '../../../wire/model/queued-message.ts'
 import type { MessageRange } from '../backlog/order-key.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
@@ -21,6 +22,7 @@ import { denyQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { protectionRejection } from '../state/protection.ts'
+import { senderOf } from '../state/senders.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { redriveUser } from './permissions.ts'
@@ -41,7 +43,10 @@ export const removeMessages = onQueue((context, queue, session, { messages, rele
     removeMessage(context, queue, each)
     count++
   })
-  if (count > 0 && release !== undefined && user === '') releaseDedupId(context.state, queue, release)
+  if (count > 0 && release !== undefined && user === '') {
+    const dedupId = ownDedupId(senderOf(context.state, release.session) ?? '', release.dedupId)
+    releaseDedupId(context.state, queue, { dedupId, session: release.session, sequence: release.sequence })
+  }
   return rejection ?? { result: { count, ...(parents > 0 && { parents }) } }
 })
 

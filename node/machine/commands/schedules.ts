@@ -4,12 +4,12 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { loginNameProblem } from '../../../wire/model/permissions/credentials.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem } from '../../../wire/model/schedule.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'
 import { obstacleTo } from '../queries/schedules.ts'
-import { deny } from '../routing/authorize.ts'
+import { deny, denyForeignId, principalProblem } from '../routing/authorize.ts'
 import { denyOwner } from '../routing/schedules.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -28,11 +28,13 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   if (typeof owner !== 'string') return invalid('the owner is not a string')
   const paused = state.rules.keepsSchedules ? fields.paused : undefined
   if (paused !== undefined && typeof paused !== 'boolean') return invalid('paused is not a boolean')
-  const problem = scheduleDefinitionProblem(fields) ?? (owner === '' ? undefined : loginNameProblem('user', owner))
+  const problem = scheduleDefinitionProblem(fields) ?? (owner === '' ? undefined : principalProblem(state, owner))
   if (problem !== undefined) return invalid(problem)
   const definition = storedDefinition(fields as unknown as ScheduleDefinition)
   // An admin may give the schedule an owner who does not exist yet, as an import of definitions does.
-  const forbidden = owner === session.user ? denyOwner(state, { definition, owner }) : deny(state, session, 'admin')
+  const forbidden =
+    denyForeignId(state, session, 'schedule id', definition.schedule) ??
+    (owner === session.user ? denyOwner(state, { definition, owner }) : deny(state, session, 'admin'))
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
@@ -73,7 +75,7 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
   const problem = scheduleIdProblem(name)
   if (problem !== undefined) return invalid(problem)
   const known = state.schedules.get(name as string)
-  const rejection = denySchedule(state, session, known)
+  const rejection = denyForeignId(state, session, 'schedule id', name as string) ?? denySchedule(state, session, known)
   if (rejection !== undefined) return rejection
   if (known !== undefined) state.schedules.delete(known)
   return { result: { count: Number(known !== undefined) } }
@@ -88,8 +90,8 @@ export function removeSchedulesOf(state: State, owner: string): void {
   if (schedules.countOf(owner) === 0) return
   state.workUnits += schedules.size
   for (const schedule of schedules) {
-    if (schedule.owner !== owner) continue
-    if (state.rules.keepsSchedules) schedules.set({ ...schedule, owner: '', formerOwner: owner })
+    if (userNameOf(schedule.owner) !== owner) continue
+    if (state.rules.keepsSchedules) schedules.set({ ...schedule, owner: '', formerOwner: schedule.owner })
     else schedules.delete(schedule)
   }
 }
@@ -98,6 +100,8 @@ export function removeSchedulesOf(state: State, owner: string): void {
 function ownSchedule(state: State, session: Session, { schedule: name }: Fields): Schedule | Rejection {
   const problem = scheduleIdProblem(name)
   if (problem !== undefined) return invalid(problem)
+  const foreign = denyForeignId(state, session, 'schedule id', name as string)
+  if (foreign !== undefined) return foreign
   const known = state.schedules.get(name as string)
   if (known === undefined) return { code: 'NotFound', message: `there is no schedule '${name}'` }
   return denySchedule(state, session, known) ?? known

@@ -2,6 +2,7 @@
  * Commands that create, change and remove users. Passwords and tokens arrive hashed, since the machine may neither
  * generate a random salt nor run a slow hash function.
  */
+
 import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import {
@@ -19,10 +20,11 @@ import {
   TOKEN_DIGEST,
   WRAPPED_PASSWORD_HASH,
 } from '../../../wire/model/permissions/credentials.ts'
+import { claimsIn, patternsWithBraces, placeholderProblem } from '../../../wire/model/permissions/placeholders.ts'
 import { type DeniedPatterns, permissionsText, type UserRights } from '../../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../../wire/model/permissions/validation.ts'
 import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
-import { trustProblem } from '../../../wire/model/trust.ts'
+import { issuerOfRule, trustProblem } from '../../../wire/model/trust.ts'
 import { PROTOCOL_BYTES_PER_WORK, TRUST_CHARS_PER_WORK } from '../base/constants.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { releaseAuthor } from '../lifecycle/authors.ts'
@@ -55,7 +57,7 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   const problem = loginNameProblem('user', name)
   const changes = problem ?? readChanges(state, fields)
   if (typeof changes === 'string') return invalid(changes)
-  const known = users.get(name)
+  const known = users.stored(name)
   const { ifPermissions } = state.rules.hasFinePermissions ? fields : {}
   if (ifPermissions !== undefined && ifPermissions !== (known && permissionsText(known))) {
     return { code: 'Conflict', message: `the permissions of the user '${name}' have changed meanwhile` }
@@ -65,7 +67,8 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   const rejection =
     rejectionOf(state, known, changes) ??
     accessKeyRejectionOf(users, known, changes) ??
-    trustRejectionOf(users, known, changes)
+    trustRejectionOf(users, known, changes) ??
+    (state.rules.hasPlaceholders ? placeholderRejectionOf(known, changes) : undefined)
   if (rejection !== undefined) return rejection
   if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
   const metadata = changedUserMetadata(known?.metadata, changes.metadata)
@@ -95,7 +98,7 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
 
 export function removeUser(context: ApplyContext, session: Session, { user: name }: Fields): CommandResult {
   const { users } = context.state
-  const user = typeof name === 'string' ? users.get(name) : undefined
+  const user = typeof name === 'string' ? users.stored(name) : undefined
   if (user === undefined) return { code: 'NotFound', message: 'there is no such user' }
   if (isLastAdmin(users, session, user)) return lastAdmin(user.name)
   releaseAuthor(context.state, user.name)
@@ -223,6 +226,20 @@ function trustRejectionOf({ trust }: Users, known: StoredUser | undefined, chang
   }
   if (trust.size + rules <= trustRulesMax && trust.chars + chars <= trustCharsMax) return undefined
   return limitExceeded(`all users together have at most ${trustRulesMax} trust rules, of ${trustCharsMax} characters`)
+}
+
+function placeholderRejectionOf(known: StoredUser | undefined, { rights, denied, trust }: Changes): CommandResult {
+  const problem = patternsWithBraces({ rights, denied }).map(placeholderProblem).find(Boolean)
+  if (problem !== undefined) return invalid(problem)
+  const claims = claimsIn({ rights: { ...known?.rights, ...rights }, denied: { ...known?.denied, ...denied } })
+  if (claims.length === 0) return undefined
+  if (claims.length > limits.placeholderClaimsMax)
+    return limitExceeded(`the placeholders of a user name at most ${limits.placeholderClaimsMax} claims`)
+  const rules = [...(known?.trust.keys() ?? []), ...Object.keys(trust)].filter((rule) => trust[rule] !== null)
+  const [first, second] = new Set(rules.map(issuerOfRule))
+  if (second === undefined) return undefined
+  const why = `'${first}' and '${second}' could give two people the same '${claims[0]}'`
+  return { code: 'Precondition', message: `a user with placeholders for claims trusts one issuer, since ${why}` }
 }
 
 /**

@@ -7,6 +7,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import type { Values } from '../../redis-keyspace/values/value.ts'
 import { raisedLimit } from '../base/cluster-limits.ts'
 import {
@@ -56,7 +57,7 @@ export function charactersMaxOf(state: State, stream: Stream): number {
 function writerIn(state: State, stream: Stream): string | undefined {
   const { session } = state.usage
   if (session === undefined || !hasResidentKeys(state, stream)) return undefined
-  return state.sessions.get(session)?.user || undefined
+  return userNameOf(state.sessions.get(session)?.user ?? '') || undefined
 }
 
 /** Sets the key's value, or deletes the key if `value` is undefined. key-writes.ts has already checked the limits. */

@@ -7,6 +7,9 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { defaults, limits } from '../../../wire/limits.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
+import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
+import { forAnyValue, mapPatterns } from '../../../wire/model/permissions/placeholders.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   type DeadLetterRecord,
   type ErrorLocation,
@@ -160,7 +163,8 @@ export function makeDeadLetters(
  * the previous quota owner stays charged, provided that this owner may read the queue. Without that rule, a user could
  * fill the disks by publishing messages and then rejecting them.
  */
-function countedForCreator(state: State, { creator, name }: Queue, metadata: MessageMetadata): MessageMetadata {
+function countedForCreator(state: State, queue: Queue, metadata: MessageMetadata): MessageMetadata {
+  const creator = userNameOf(queue.creator)
   const { usage, bytes } = metadata
   if (!state.rules.countsDeadLettersForCreator || usage?.quotaOwner === creator) return metadata
   if (hasDiskQuota(state, creator)) {
@@ -169,9 +173,15 @@ function countedForCreator(state: State, { creator, name }: Queue, metadata: Mes
       usage ? state.usage.ofMessage(creator, usage.bytes) : usageInQueue(state, creator, bytes),
     )!
   }
-  return usage === undefined || mayHaveDeadLettersOf(state, usage.quotaOwner, name)
+  return usage === undefined || mayAnyPrincipalRead(state, usage.quotaOwner, queue.name)
     ? metadata
     : { ...metadata, usage: undefined }
+}
+
+function mayAnyPrincipalRead(state: State, name: string, queue: string): boolean {
+  const user = state.users.stored(name)
+  if (!user?.claims.length) return mayHaveDeadLettersOf(state, name, queue)
+  return isAllowed({ rights: mapPatterns(user.rights, forAnyValue) }, 'read', queue)
 }
 
 /**

@@ -6,6 +6,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   roundedSize,
   type StreamLocation,
@@ -250,7 +251,7 @@ export function enqueueInGroup(
     : undefined
   for (const part of partsAround(range, offset, removed)) {
     cursor.countTaken(queue.backlog.length, part.count, part.bytes)
-    enqueueLogged(context, queue, part, undefined, queue.creator, location)
+    enqueueLogged(context, queue, part, undefined, userNameOf(queue.creator), location)
   }
 }
 

@@ -6,6 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import { DedupMode } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { storeWithId } from '../apply/job-ids.ts'
 import { validate } from '../apply/transaction.ts'
 import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
@@ -64,7 +65,7 @@ export function applyFlow(
     return reject(atLimit(state, 'flowJobs', message))
   }
 
-  const quotaOwner = hasDiskQuota(state, session.user) ? session.user : ''
+  const quotaOwner = hasDiskQuota(state, session.user) ? userNameOf(session.user) : ''
   const flow = new Flow<Queue>(
     generateId(context.index, context.frame),
     { session: session.id, sequence },

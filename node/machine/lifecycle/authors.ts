@@ -2,7 +2,9 @@
  * Records which user set up a queue's `deadLetter` or a stream group. This user is called the *author*. Revoking the
  * author's permissions then also affects what the author set up earlier (ADR 47).
  */
+
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { settingText } from '../base/setting-text.ts'
 import { isDeniedTo, may } from '../routing/authorize.ts'
@@ -35,7 +37,7 @@ export function releaseAuthor(state: State, user: string): void {
   if (!state.rules.checksEveryPath) return
   state.workUnits += state.queues.size
   for (const queue of state.queues.values()) {
-    if (queue.deadLetterAuthor === user && !denyAuthor(state, queue)) queue.deadLetterAuthor = ''
+    if (userNameOf(queue.deadLetterAuthor) === user && !denyAuthor(state, queue)) queue.deadLetterAuthor = ''
   }
 }
 

@@ -7,6 +7,7 @@ import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { type Need, streamDenial } from '../../../wire/model/permissions/decisions.ts'
 import { covers } from '../../../wire/model/permissions/patterns.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { endRedrive } from '../delivery/redrive.ts'
 import { Headers } from '../matchers/header-matcher.ts'
 import {
@@ -45,7 +46,7 @@ export function endForbidden(context: ApplyContext, user: string): void {
   clearListenerCache(state)
   const cut = new Map<Queue, Rejection>()
   for (const session of state.sessions.values()) {
-    if (session.user !== user) continue
+    if (userNameOf(session.user) !== user) continue
     for (const queue of session.exclusiveQueues) {
       const rejection = dropForbiddenBindings(state, session, queue)
       if (rejection !== undefined) cut.set(queue, rejection)
@@ -54,7 +55,7 @@ export function endForbidden(context: ApplyContext, user: string): void {
   const denyRead = readChecker(state)
   for (const consumer of [...state.consumers.values()]) {
     const { session, queue } = consumer
-    if (session.user !== user || consumer.ended) continue
+    if (userNameOf(session.user) !== user || consumer.ended) continue
     const rejection = denyRead(session, queue) ?? cut.get(queue)
     if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
@@ -108,7 +109,8 @@ export function endForbiddenSubscriptions(context: ApplyContext, { name, kind }:
 export function keepDenials(state: State, { name, kind }: Stream): void {
   if (!state.rules.checksEveryPath || kind === 'store') return
   state.workUnits += state.users.size
-  if (![...state.users].some((user) => streamDenial(user, 'read', name))) return
+  // A user's bare name has no claims, so its denials cover those of all its principals.
+  if (![...state.users].some((user) => streamDenial(state.users.get(user.name)!, 'read', name))) return
   for (const each of recipientsOf(state, name)) {
     const known = each.deletedSources
     if (!mayHoldMessages(each) || known.includes(name)) continue
@@ -238,10 +240,11 @@ function cancelForbidden(context: ApplyContext, queue: Queue, lostBinding: Rejec
  */
 function stopForbiddenTransfers(state: State, user: string): void {
   for (const redrive of state.redrives.values()) {
-    if (redrive.author !== user || redrive.isDone) continue
-    const { queue, to, origin } = redrive
+    if (userNameOf(redrive.author) !== userNameOf(user) || redrive.isDone) continue
+    const { queue, to, origin, author } = redrive
     const [source, target] = redrive.user === '' ? [queue.name, to?.name ?? origin] : ['', to?.name ?? '']
-    const isClosed = (need: Need, name: string) => name !== '' && denyQueue(state, { user }, need, name) !== undefined
+    const isClosed = (need: Need, name: string) =>
+      name !== '' && denyQueue(state, { user: author }, need, name) !== undefined
     const closed = isClosed('read', source) ? source : isClosed('write', target) ? target : undefined
     if (closed === undefined) continue
     Object.assign(redrive, { stoppedAt: closed, isForbidden: true })

@@ -37,7 +37,7 @@ interface Requester {
   readonly bootId: number
   readonly nonce: number
   readonly connection: number
-  /** The name of the user that the client has logged in as. Empty if it is no user of the cluster. */
+  /** The principal that the client has logged in as. Empty if it is no user of the cluster. */
   readonly user: string
   /** True if the client has logged in with an identity that the user trusts. */
   readonly trusted: boolean

@@ -8,6 +8,7 @@ import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { DEAD_LETTERS, patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import { loginNameProblem } from '../../../wire/model/permissions/credentials.ts'
 import {
   decidingPattern,
   hasReadDenials,
@@ -20,12 +21,13 @@ import {
   streamDenial,
 } from '../../../wire/model/permissions/decisions.ts'
 import { covers } from '../../../wire/model/permissions/patterns.ts'
+import { hasClaims, PRINCIPAL_CHARS_MAX, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { coarsePermissionFor, refusalText } from '../../../wire/model/permissions/refusals.ts'
 import { isAllowedInRoot } from '../../../wire/model/virtual-host.ts'
 import { boundObject, deniedReach, passesDenied } from '../state/denied-streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
-import type { StoredUser } from '../state/users.ts'
+import type { ActingUser } from '../state/users.ts'
 import { namedQueues, type RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
@@ -37,6 +39,23 @@ const OWN_QUEUE = /^sub\.[^.]+$/
 
 /** Whose permissions are checked: a client's session, or a user on whose behalf the cluster acts. */
 export type Actor = Session | Pick<Session, 'user'>
+
+export function principalProblem({ rules }: State, principal: string): string | undefined {
+  const mayHaveClaims = rules.hasPlaceholders && principal.length <= PRINCIPAL_CHARS_MAX
+  return loginNameProblem('user', mayHaveClaims ? userNameOf(principal) : principal)
+}
+
+/**
+ * The ids of schedules and of Kafka's transactions belong to whoever uses them first. So that no principal with claims
+ * can take or probe the ids of another, its ids must be names that it may write to or publish on.
+ */
+export function denyForeignId(state: State, actor: Actor, noun: string, id: string): Rejection | undefined {
+  if (!hasClaims(actor.user) || may(state, actor, 'manage')) return undefined
+  if (queueNameProblem(id) === undefined && (may(state, actor, 'write', id) || may(state, actor, 'publish', id)))
+    return undefined
+  const message = `the ${noun} '${id}' must be a name for which the user '${actor.user}' has the right 'write' or 'publish'`
+  return { code: 'Forbidden', message }
+}
 
 /** Whether the actor has the permission `need` for `subject`, which must be a valid name or pattern. */
 export function may(state: State, { user }: Actor, need: Need, subject?: string): boolean {
@@ -158,7 +177,7 @@ export function bindingCheckWork(state: State, actor: Actor, name: unknown): num
  * Returns the actor's user if that user has deny patterns for `read`. Only for such a user must bindings be checked,
  * since they could deliver records of a denied stream.
  */
-export function userWithReadDenials({ rules, users }: State, actor: Actor): StoredUser | undefined {
+export function userWithReadDenials({ rules, users }: State, actor: Actor): ActingUser | undefined {
   const user = rules.checksEveryPath ? users.get(actor.user) : undefined
   return user && hasReadDenials(user) ? user : undefined
 }
@@ -199,7 +218,7 @@ export function mayHaveDeadLettersOf(
 }
 
 /** Whether `name` could be that of a deleted group (`STREAM.GROUP`) of a stream that the user is denied. */
-function mayBeOfDeniedStream({ rules, queues, streams }: State, user: StoredUser, name: string): boolean {
+function mayBeOfDeniedStream({ rules, queues, streams }: State, user: ActingUser, name: string): boolean {
   if (!rules.checksEveryPath || queues.has(name)) return false
   for (let dot = name.indexOf('.'); dot >= 0; dot = name.indexOf('.', dot + 1)) {
     const stream = name.slice(0, dot)

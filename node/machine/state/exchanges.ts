@@ -227,7 +227,7 @@ export class Exchanges<Q extends Named> {
   /** The exchanges that are not built in, in no particular order. */
   readonly declared = new Set<Exchange<Q>>()
   /** For each header name, the number of consistent-hash exchanges that route by that header. */
-  readonly hashedHeaders = new Tally()
+  readonly hashedHeaders = new Tally(String)
   /** The numbers of exchanges and of bindings that count toward each user's quotas. */
   readonly byCreator = new Tally()
   readonly bindingsByOwner = new Tally()

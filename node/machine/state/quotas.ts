@@ -4,6 +4,7 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   exceededQuota,
   QUOTAS,
@@ -53,7 +54,7 @@ const counters: { readonly [Q in Quota]: (state: State, user: string) => number 
   attributeBytes: ({ users, exchanges }, user) =>
     users.protocolBytes.of(user) + exchanges.protocolBytesByCreator.of(user),
   redrives: ({ redrives }, user) =>
-    [...redrives.values()].filter((each) => !each.isDone && ownerOfRedrive(each) === user).length,
+    [...redrives.values()].filter((each) => !each.isDone && ownerOfRedrive(each) === userNameOf(user)).length,
 }
 
 /** Counts the groups that the user has created on Redis streams in memory. */
@@ -63,7 +64,7 @@ export function residentGroupsOf(state: State, user: string): GroupCounts {
 
 /** The user toward whose quota a move or redrive counts. */
 export function ownerOfRedrive({ user, queue }: Pick<Redrive, 'user' | 'queue'>): string {
-  return user || queue.creator
+  return userNameOf(user || queue.creator)
 }
 
 export function usageOf(state: State, user: string): QuotaUsage {
@@ -96,7 +97,10 @@ export function quotaRejection(
   const most = state.users.get(user)?.quotas[quota]
   if (most === undefined || counters[quota](state, user) + count <= most) return undefined
   const hasAdvice = state.rules.countsDeadLettersForCreator && (quota === 'diskBytes' || quota === 'queuedMessages')
-  return { code: 'LimitExceeded', message: exceededQuota(user, quota, most) + (hasAdvice ? USAGE_ADVICE : '') }
+  return {
+    code: 'LimitExceeded',
+    message: exceededQuota(userNameOf(user), quota, most) + (hasAdvice ? USAGE_ADVICE : ''),
+  }
 }
 
 /**
@@ -112,7 +116,7 @@ export function sessionRejection(state: State, user: string): ReturnType<typeof 
   const cause = 'those of clients that have disconnected without closing count until they expire'
   return {
     code: 'LimitExceeded',
-    message: `the quota for connections allows the user '${user}' ${most} sessions, and ${cause}`,
+    message: `the quota for connections allows the user '${userNameOf(user)}' ${most} sessions, and ${cause}`,
   }
 }
 

@@ -55,6 +55,7 @@ import { Overrides } from './overrides.ts'
 import { Policies } from './policies/table.ts'
 import { Results } from './results.ts'
 import { Schedules } from './schedules.ts'
+import { Senders } from './senders.ts'
 import { StreamDeadLetters } from './stream-dead-letters.ts'
 import { Usage } from './usage/usage.ts'
 import { Users } from './users.ts'
@@ -237,7 +238,8 @@ export class State {
   readonly policies = new Policies()
   /** The timer that applies policy changes to the queues, streams and exchanges in `policies.pending`. */
   readonly policyUpdate = timerFor({ type: 'policyUpdate' }, 0)
-  readonly users = new Users()
+  readonly users = new Users(() => this.rules.hasPlaceholders)
+  readonly senders = new Senders()
   readonly usage = new Usage()
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()

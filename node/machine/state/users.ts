@@ -1,11 +1,19 @@
 /**
  * The users of the cluster. A user logs in with a password, a token, an access key or an identity that it trusts. The
- * state has only hashes of passwords and tokens, and only the ids of access keys. Each session belongs to its user, or
- * to no user if its client logged in with a token of the configuration.
+ * state has only hashes of passwords and tokens, and only the ids of access keys. Each session belongs to a
+ * principal of its user, or to no user if its client logged in with a token of the configuration.
  */
 
 import { type UserMetadata, userMetadataChars } from '../../../wire/model/management/metadata.ts'
 import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
+import {
+  claimsIn,
+  escapeBraces,
+  mapPatterns,
+  patternsWithBraces,
+  resolvePermissions,
+} from '../../../wire/model/permissions/placeholders.ts'
+import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   type DeniedPatterns,
   isPlainPermission,
@@ -33,7 +41,45 @@ export function countPatterns(rights: UserRights): number {
   return Object.values(rights).reduce<number>((sum, value) => sum + (Array.isArray(value) ? value.length : 0), 0)
 }
 
-export class StoredUser {
+/** The resolved permissions of principals are cached until they have this many patterns in all. */
+const RESOLVED_PATTERNS_MAX = 200_000
+
+/** What one principal may do: the permissions of its user, with the values of the placeholders filled in. */
+export interface ActingUser {
+  /** The principal. */
+  readonly name: string
+  readonly rights: UserRights
+  readonly denied: DeniedPatterns
+  /** All principals of the user share them. */
+  readonly quotas: UserQuotas
+  mayPublish(topic: string): boolean
+}
+
+class ResolvedUser implements ActingUser {
+  readonly name: string
+  readonly rights: UserRights
+  readonly denied: DeniedPatterns
+  readonly #user: StoredUser
+
+  constructor(user: StoredUser, principal: string) {
+    const { rights, denied } = resolvePermissions(user, principal)
+    this.name = principal
+    this.rights = normalized(rights)
+    this.denied = denied
+    this.#user = user
+  }
+
+  get quotas(): UserQuotas {
+    return this.#user.quotas
+  }
+
+  /** A cache of topics for each of thousands of principals would take too much memory. */
+  mayPublish(topic: string): boolean {
+    return isAllowed(this, 'publish', topic)
+  }
+}
+
+export class StoredUser implements ActingUser {
   readonly name: string
   /** The hash of the user's password. Empty if the user has no password. */
   password = ''
@@ -48,6 +94,10 @@ export class StoredUser {
   quotas: UserQuotas = {}
   /** Only the class `Users` may write this field, since that class tracks the total size of all users' metadata. */
   metadata: UserMetadata = {}
+  /** Whether the patterns must be resolved before they are checked. It follows from them, as `claims` does. */
+  hasBraces = false
+  /** The claims that the placeholders name, sorted. */
+  claims: readonly string[] = []
   #rights: UserRights = {}
   #denied: DeniedPatterns = {}
   /** Whether the user may publish, by topic. This is a cache, and not part of the state. */
@@ -99,6 +149,10 @@ export class Users {
   readonly #byToken = new Map<string, StoredUser>()
   readonly #byAccessKey = new Map<string, StoredUser>()
   readonly trust = new TrustIndex()
+  readonly #hasPlaceholders: () => boolean
+  /** A cache, and not part of the state. */
+  readonly #resolved = new Map<string, ResolvedUser>()
+  #resolvedPatterns = 0
   #patterns = 0
   #metadataChars = 0
   /**
@@ -114,6 +168,11 @@ export class Users {
    * The bytes of adapters' queue settings, as counted for `limits.protocolBytesMax`, by the user who created the queue.
    */
   readonly protocolBytes = new Tally()
+
+  /** `hasPlaceholders` tells whether the machine version has them. Before that, braces are ordinary characters. */
+  constructor(hasPlaceholders: () => boolean) {
+    this.#hasPlaceholders = hasPlaceholders
+  }
 
   get size(): number {
     return this.#byName.size
@@ -140,8 +199,38 @@ export class Users {
     return this.#byName.values()
   }
 
-  get(name: string): StoredUser | undefined {
+  /** The user with its credentials, and with its patterns as they were set. Check permissions with `get`. */
+  stored(name: string): StoredUser | undefined {
     return this.#byName.get(name)
+  }
+
+  get(principal: string): ActingUser | undefined {
+    const user = this.#byName.get(principal)
+    if (user === undefined ? !hasClaims(principal) : !user.hasBraces) return user
+    return this.#resolved.get(principal) ?? this.#resolve(principal)
+  }
+
+  #resolve(principal: string): ActingUser | undefined {
+    const user = this.#byName.get(userNameOf(principal))
+    if (user === undefined) return undefined
+    if (this.#resolvedPatterns > RESOLVED_PATTERNS_MAX) this.#forgetResolved()
+    const resolved = new ResolvedUser(user, principal)
+    this.#resolved.set(principal, resolved)
+    this.#resolvedPatterns += 1 + user.patterns
+    return resolved
+  }
+
+  #forgetResolved(): void {
+    this.#resolved.clear()
+    this.#resolvedPatterns = 0
+  }
+
+  /** At the upgrade to the machine version with placeholders, keeps the meaning of the patterns that have `{{`. */
+  escapeStoredBraces(): void {
+    for (const user of this) {
+      if (patternsWithBraces(user).length === 0) continue
+      this.setPermissions(user, mapPatterns(user.rights, escapeBraces), mapPatterns(user.denied, escapeBraces))
+    }
   }
 
   withToken(digest: string): StoredUser | undefined {
@@ -167,6 +256,9 @@ export class Users {
     this.#patterns -= user.patterns
     user.setPermissions(rights, denied)
     this.#patterns += user.patterns
+    user.hasBraces = this.#hasPlaceholders() && patternsWithBraces(user).length > 0
+    user.claims = user.hasBraces ? claimsIn(user) : []
+    this.#forgetResolved()
   }
 
   setMetadata(user: StoredUser, metadata: UserMetadata): void {

@@ -7,10 +7,12 @@ import type { PublishSpan } from '../base/publish-index.ts'
 import { entryIndexOf } from '../entry/entry.ts'
 import type { Boot } from '../entry/node-command.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
+import { publishAuthorizer } from '../routing/authorize.ts'
 import { allListeners, detachedListenersOf, listenersOf } from '../routing/responders.ts'
 import type { Attachment } from '../state/effect.ts'
 import { quotasInUse, usageOf } from '../state/quotas.ts'
 import type { JobId } from '../state/results.ts'
+import { senderOf } from '../state/senders.ts'
 import { currentAttachment } from '../state/state.ts'
 import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { View } from './view.ts'
@@ -20,6 +22,11 @@ export class SessionsView extends View {
   readonly listeners = this.query(listenersOf)
   readonly detachedListeners = this.query(detachedListenersOf)
   readonly allListeners = this.query(allListeners)
+  readonly senderOf = this.query(senderOf)
+  readonly mayPublishTo = this.query((state, id: number, destination: string) => {
+    const session = state.sessions.get(id)
+    return session !== undefined && !('code' in (publishAuthorizer(state, session)?.(destination) ?? {}))
+  })
 
   /** Where in the log a message was published. For a message that is not indexed, that is anywhere after its session began. */
   spanOf({ session, sequence }: JobId): PublishSpan {
@@ -75,7 +82,9 @@ export class SessionsView extends View {
 }
 
 export class UsersView extends View {
-  readonly get = this.query(({ users }, name: string) => users.get(name))
+  /** The user as it was set. Its patterns may have placeholders, so check permissions with `permissionsOf`. */
+  readonly get = this.query(({ users }, name: string) => users.stored(name))
+  readonly permissionsOf = this.query(({ users }, principal: string) => users.get(principal))
   /** All users, in the order in which they were made. */
   readonly all = this.query(({ users }) => [...users])
   readonly withToken = this.query(({ users }, digest: string) => users.withToken(digest))

@@ -1,4 +1,5 @@
 /** The consumer groups of a stream in memory, and their counts for limits and quotas. */
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { ascending, RankedTree } from './ranked-tree.ts'
 import type { GroupCounts, StreamGroup } from './stream-group.ts'
 
@@ -18,10 +19,11 @@ export class GroupUsage {
   readonly byCreator = new Map<string, GroupCounts>()
 
   of(creator: string): GroupCounts {
-    return this.byCreator.get(creator) ?? NO_COUNTS
+    return this.byCreator.get(userNameOf(creator)) ?? NO_COUNTS
   }
 
-  count(creator: string, counts: GroupCounts, sign: 1 | -1): void {
+  count(principal: string, counts: GroupCounts, sign: 1 | -1): void {
+    const creator = userNameOf(principal)
     const own = sumOfCounts(this.of(creator), counts, sign)
     this.total = sumOfCounts(this.total, counts, sign)
     if (own.groups === 0 && own.consumers === 0 && own.pending === 0) this.byCreator.delete(creator)

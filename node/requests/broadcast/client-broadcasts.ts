@@ -81,7 +81,7 @@ export class ClientBroadcasts {
     if (session.socket.open)
       this.#unlisten.set(
         number,
-        this.#broadcasts.listen({ kind, name, user: session.user.name, matches, deliver, missed }),
+        this.#broadcasts.listen({ kind, name, user: session.principal, matches, deliver, missed }),
       )
   }
 

@@ -11,6 +11,7 @@ import type { Consumer, State, Stream } from '../../../node/machine/state/state.
 import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
 import { UsageView } from '../../../node/machine/views/usage.ts'
 import { groupsIn } from '../../../node/redis-keyspace/values/value.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { LATER_QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { sumOf } from '../model/capacity.ts'
@@ -20,11 +21,12 @@ const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATE
 
 export function* usageViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
   if (state.usage.quotaOwner !== undefined) yield 'a quota owner between two entries'
-  const counts = new Tally()
+  const counts = new Tally(String)
   const users = new Set(
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )
-  const add = (user: string | undefined, quota: Quota, more: number) => user && counts.add(`${user} ${quota}`, more)
+  const add = (user: string | undefined, quota: Quota, more: number) =>
+    user && counts.add(`${userNameOf(user)} ${quota}`, more)
   const addLogged = ({ quotaOwner, bytes, count, reserved }: LoggedRange) => {
     add(quotaOwner, 'queuedMessages', reserved?.messages ?? 0)
     add(quotaOwner, 'diskBytes', reserved?.bytes ?? bytes + OVERHEAD * count)
@@ -107,7 +109,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     add(quotaOwner, 'diskBytes', resultBytes)
   }
   for (const user of users) {
-    const sessions = [...state.sessions.values()].filter((each) => each.user === user)
+    const sessions = [...state.sessions.values()].filter((each) => userNameOf(each.user) === user)
     if (sessions.length !== state.users.sessions.of(user)) yield `the sessions of '${user}'`
     const usage = usageOf(state, user)
     for (const quota of RECOUNTED) {

@@ -1,9 +1,11 @@
 /** The permissions for queues in the reference model, and how a queue's `deadLetter` depends on those of the user who set it. */
+
 import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { queueNameProblem } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { has, isFedByDenied, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './permissions.ts'
+import { userOf } from './principals.ts'
 import type { ModelQueue, ModelSession, ModelState } from './state.ts'
 
 type Actor = ModelSession | Pick<ModelSession, 'user'>
@@ -13,8 +15,7 @@ const TOPICS = 'amq.topic'
 export function owns(model: ModelState, session: Actor, name: string): boolean {
   const owner = model.queueNamed(name)?.owner
   return (
-    model.users.some((each) => each.name === session.user) &&
-    ('id' in session ? owner === session : owner?.user === session.user)
+    userOf(model, session.user) !== undefined && ('id' in session ? owner === session : owner?.user === session.user)
   )
 }
 

@@ -14,7 +14,8 @@ import {
 } from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
-import { has, isStreamDenied, mayHaveLettersOf } from './permissions.ts'
+import { has, isCovered, isStreamDenied, mayHaveLettersOf } from './permissions.ts'
+import { hasClaim, nameOf } from './principals.ts'
 import { hasDiskQuota, messageUsageOf } from './quotas.ts'
 import {
   DEAD_LETTERS,
@@ -219,9 +220,19 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
  */
 export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>) {
   const { queue, usage } = message
-  if (model.machineVersion < 7 || (usage && usage.quotaOwner === queue.creator)) return usage
+  if (model.machineVersion < 7 || (usage && usage.quotaOwner === nameOf(queue.creator))) return usage
   const ofCreator = messageUsageOf(model, queue.creator, sizeOnLeaving(message))
   if (hasDiskQuota(model, queue.creator)) return { ...ofCreator!, ...(usage && { bytes: usage.bytes }) }
+  const owner = model.users.find(({ name }) => name === usage?.quotaOwner)
+  if (owner && model.machineVersion >= 10 && hasClaim(owner)) {
+    const patterns = [...(owner.rights.queues ?? []), ...(owner.rights.read ?? [])]
+    return isCovered(
+      patterns.map((each) => each.replace('.{{sub}}', '.*')),
+      queue.name,
+    )
+      ? usage
+      : undefined
+  }
   return usage && mayHaveLettersOf(model, usage.quotaOwner, queue.name) ? usage : undefined
 }
 

@@ -31,6 +31,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem,
 import { isStreamOnly } from './permissions.ts'
 import { settingsWithPolicies } from './policies.ts'
 import { restrictPolicies } from './policy-commands.ts'
+import { escapeBraces, isCustomer } from './principals.ts'
 import { isProtected } from './protection.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf, MessageJudge, messageUsageOf, quotaOwnerOf } from './quotas.ts'
@@ -134,6 +135,7 @@ export class Model extends ModelState {
       common.settings = others
       this.noteChange(common)
     }
+    if (this.machineVersion < 10 && version >= 10) escapeBraces(this)
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
     const isRaisedTo7 = this.machineVersion < 7 && version >= 7
@@ -646,7 +648,8 @@ export class Model extends ModelState {
   }
 
   /** A queue or stream that was deleted and made again has not got the first message. */
-  private nameOf(topic: string, { dedupId, stream }: MessageAttributes): string {
+  private nameOf(topic: string, { dedupId: given, stream }: MessageAttributes): string {
+    const dedupId = isCustomer(this.publisher) ? `${given} of ${this.publisher}` : given
     if (stream !== undefined) return `${this.streamNamed(stream)?.id} ${dedupId}`
     if (destinedQueue(topic) !== undefined) return `${this.queuesOf(topic)[0]?.id} ${dedupId}`
     const way = destinedExchange(topic)

@@ -3,6 +3,7 @@
 import type { ObjectKind } from '../../../wire/model/permissions/patterns.ts'
 import type { DeniedPatterns, FinePermission, PatternRight, Permission } from '../../../wire/model/permissions/types.ts'
 import { canPass, feeds, mayHoldMessages } from './feeds.ts'
+import { nameOf, userOf } from './principals.ts'
 import { DEAD_LETTERS, type ModelSession, type ModelState, type ModelStream, matches } from './state.ts'
 
 /** By definition: one of the patterns must match every topic that the subject matches. */
@@ -23,14 +24,16 @@ export function reachesHost(pattern: string, host: string): boolean {
   return first === '#' || ((first === '*' || first === host) && rest.length > 0)
 }
 
-/** The denied patterns of the random logs are names, prefixes of one word, or whole virtual hosts. */
+/** The denied patterns of the random logs are names, prefixes of one word, `WORD.*`, or whole virtual hosts. */
 function isDenied(patterns: readonly string[], subject: string): boolean {
   return patterns.some((each) =>
     each.endsWith('.*.#')
       ? reachesHost(subject, each.slice(0, -4))
-      : each.endsWith('*')
-        ? /^[*#](\.|$)/.test(subject) || isMatch(each, [subject])
-        : matches(subject.split('.'), each.split('.')),
+      : each.endsWith('.*')
+        ? [...subject.split('.'), 'q'].some((word) => matches(subject.split('.'), [each.slice(0, -2), word]))
+        : each.endsWith('*')
+          ? /^[*#](\.|$)/.test(subject) || isMatch(each, [subject])
+          : matches(subject.split('.'), each.split('.')),
   )
 }
 
@@ -65,7 +68,7 @@ function isGranted(
   kind?: ObjectKind,
 ): boolean {
   if (who.user === '') return true
-  const user = model.users.find(({ name }) => name === who.user)
+  const user = userOf(model, who.user)
   const kinds = kind === undefined ? [] : kind === 'new-stream' ? [kind, 'stream'] : [kind]
   const mayBeStream = /[*#]/.test(subject) || model.streamNamed(subject) || model.queueNamed(subject)?.group
   return (
@@ -76,7 +79,7 @@ function isGranted(
 
 /** Whether the permission is denied for a stream of this name, under machine version 7. */
 export function isStreamDenied(model: ModelState, who: Who, permission: FinePermission, name: string): boolean {
-  const { denied } = model.users.find((each) => each.name === who.user) ?? {}
+  const { denied } = userOf(model, who.user) ?? {}
   const isStream = model.machineVersion >= 7 && model.streamNamed(name) !== undefined
   return isStream && isDenied(patternsOf(denied, [permission, 'queues'], ['stream']), name)
 }
@@ -95,13 +98,13 @@ export function isFedByDenied(model: ModelState, who: Who, name: string): boolea
 
 /** Whether the user is denied `read` for a stream with this name, which need not exist. */
 function isNameDenied(model: ModelState, who: Who, name: string): boolean {
-  const user = model.users.find((each) => each.name === who.user)
+  const user = userOf(model, who.user)
   return model.machineVersion >= 7 && isDenied(patternsOf(user?.denied ?? {}, ['read', 'queues'], ['stream']), name)
 }
 
 /** Whether a queue, a group or the default dead-letter queue is closed to the user because of where its messages come from. */
 function isSourceClosed(model: ModelState, who: Who, permission: string, name: string, kind?: ObjectKind): boolean {
-  const user = model.users.find((each) => each.name === who.user)
+  const user = userOf(model, who.user)
   if (model.machineVersion < 7 || !user || kind === 'group' || (permission !== 'read' && permission !== 'configure'))
     return false
   if (permission === 'read' && isFedByDenied(model, who, name)) return true
@@ -149,7 +152,7 @@ export function has(
   kind?: ObjectKind,
 ): boolean {
   if (permission === 'observe' || permission === 'manage' || permission === 'admin' || permission === 'policymaker') {
-    return who.user === '' || model.users.find(({ name }) => name === who.user)?.rights[permission] === true
+    return who.user === '' || userOf(model, who.user)?.rights[permission] === true
   }
   const lists: PatternRight[] = ['read', 'write', 'configure'].includes(permission)
     ? [permission, 'queues']
@@ -162,7 +165,7 @@ export function has(
     model,
     who,
     subject,
-    stream.creator !== who.user && stream.patterns.has(subject) ? 'stream' : undefined,
+    nameOf(stream.creator) !== nameOf(who.user) && stream.patterns.has(subject) ? 'stream' : undefined,
   )
 }
 
@@ -181,7 +184,7 @@ export function mayPublishTo(model: ModelState, who: Who, name: string, kind?: O
 }
 
 export function mayPublishToExchange(model: ModelState, who: Who, name: string): boolean {
-  const { denied } = model.users.find((each) => each.name === who.user) ?? {}
+  const { denied } = userOf(model, who.user) ?? {}
   const isClosed = model.machineVersion >= 7 && isDenied(patternsOf(denied, ['write', 'queues'], []), name)
   return !isClosed && mayPublishTo(model, who, name)
 }
@@ -193,7 +196,7 @@ export function mayDelete(model: ModelState, who: Who, name: string, kind?: Obje
 
 /** Whether the user has `policymaker`, and may delete every queue of the virtual host but the default dead-letter queue. */
 export function isPolicymakerOf(model: ModelState, who: Who, virtualHost: string): boolean {
-  const user = model.users.find(({ name }) => name === who.user)
+  const user = userOf(model, who.user)
   const names = virtualHost === '/' ? '#' : `${virtualHost}.*.#`
   const denied = patternsOf(user?.denied, ['configure', 'queues'], ['stream']).filter(
     (each) => each !== 'meshmq.dead-letters',
@@ -206,7 +209,7 @@ export function isPolicymakerOf(model: ModelState, who: Who, virtualHost: string
 }
 
 export function maySee(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
-  const user = model.users.find((each) => each.name === who.user)
+  const user = userOf(model, who.user)
   const creates = kind === 'stream' && isCovered(patternsOf(user?.rights, ['configure'], ['new-stream']), name)
   const isClosed = isDenied(patternsOf(user?.denied, ['configure', 'queues'], ['stream']), name)
   const rights = ['read', 'write', 'configure'] as const

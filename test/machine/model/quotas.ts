@@ -4,6 +4,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
+import { nameOf } from './principals.ts'
 import { ANY_TEXT, type ModelBinding, type ModelState, type ModelStream, type ModelUsage } from './state.ts'
 import { countedBy, exceedsStoreKeys, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
 
@@ -11,7 +12,7 @@ const OVERHEAD = 64
 const exceeded = { code: 'LimitExceeded', message: ANY_TEXT } as const
 
 function quotasOf(model: ModelState, user: string | undefined) {
-  return model.users.find(({ name }) => name === user)?.quotas ?? {}
+  return model.users.find(({ name }) => name === nameOf(user))?.quotas ?? {}
 }
 
 export function hasDiskQuota(model: ModelState, user: string | undefined): boolean {
@@ -21,12 +22,12 @@ export function hasDiskQuota(model: ModelState, user: string | undefined): boole
 /** The user, if its messages and values are attributed to it. */
 export function quotaOwnerOf(model: ModelState, user: string | undefined): string | undefined {
   return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis)(Keys|Bytes)$|Messages$/.test(name))
-    ? user
+    ? nameOf(user)
     : undefined
 }
 
 export function messageUsageOf(model: ModelState, user: string | undefined, size: number): ModelUsage | undefined {
-  return hasDiskQuota(model, user) ? { quotaOwner: user!, bytes: roundedBytes(size + OVERHEAD) } : undefined
+  return hasDiskQuota(model, user) ? { quotaOwner: nameOf(user), bytes: roundedBytes(size + OVERHEAD) } : undefined
 }
 
 /** No log is long enough for the machine to sum several appends to a stream in one span. */
@@ -56,7 +57,7 @@ export class MessageJudge {
 
   constructor(model: ModelState, user: string) {
     this.#model = model
-    this.#user = user
+    this.#user = nameOf(user)
   }
 
   rejectionOf(
@@ -98,7 +99,7 @@ export class MessageJudge {
   }
 
   #exceeds(user: string, quota: Quota, more: number): boolean {
-    const planned = this.#plan(`${quota} ${user}`, more)
+    const planned = this.#plan(`${quota} ${nameOf(user)}`, more)
     return more > 0 && excessOf(this.#model, user, quota, planned) !== undefined
   }
 }
@@ -108,46 +109,50 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
   const ids = model.published.filter(({ user: of, untilMs, queue, stream }) => {
     const isKept = Math.ceil(untilMs / 1000) * 1000 > model.timeMs
     const isGone = (queue && !model.queues.includes(queue)) || (stream && !model.streams.includes(stream))
-    return of === user && isKept && !isGone
+    return nameOf(of) === user && isKept && !isGone
   })
-  const streams = model.streams.filter(({ creator }) => creator === user)
+  const streams = model.streams.filter(({ creator }) => nameOf(creator) === user)
   return {
-    queues: [...model.queues, ...model.streams, ...model.consumerGroups].filter(({ creator }) => creator === user)
-      .length,
-    dedupIds: ids.length + model.messages.filter(({ holds }) => holds?.user === user).length,
-    connections: model.sessions.filter((each) => each.user === user && each.to !== undefined).length,
-    schedules: model.schedules.filter(({ owner }) => owner === user).length,
+    queues: [...model.queues, ...model.streams, ...model.consumerGroups].filter(
+      ({ creator }) => nameOf(creator) === user,
+    ).length,
+    dedupIds: ids.length + model.messages.filter(({ holds }) => nameOf(holds?.user) === user).length,
+    connections: model.sessions.filter((each) => nameOf(each.user) === user && each.to !== undefined).length,
+    schedules: model.schedules.filter(({ owner }) => nameOf(owner) === user).length,
     keys: sumOf(streams.map((each) => countedBy(each).keys)),
     storeBytes: sumOf(streams.map((each) => countedBy(each).storeBytes)),
     partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
     diskBytes: diskBytesOf(model, user),
     streamBindings: sumOf(streams.map(({ patterns }) => patterns.size)),
-    exchanges: model.exchanges.filter(({ creator }) => creator === user).length,
+    exchanges: model.exchanges.filter(({ creator }) => nameOf(creator) === user).length,
     bindings:
-      sumOf(model.queues.map(({ creator, patterns }) => (creator === user ? patterns.size : 0))) +
-      model.bindings.filter((each) => ownerOfBinding(model, each) === user).length,
-    consumers: model.consumers.filter((each) => each.user === user).length,
-    responders: model.listeners.filter(({ session }) => session.user === user).length,
+      sumOf(model.queues.map(({ creator, patterns }) => (nameOf(creator) === user ? patterns.size : 0))) +
+      model.bindings.filter((each) => nameOf(ownerOfBinding(model, each)) === user).length,
+    consumers: model.consumers.filter((each) => nameOf(each.user) === user).length,
+    responders: model.listeners.filter(({ session }) => nameOf(session.user) === user).length,
     queuedMessages: [...model.messages, ...model.streams.flatMap(({ deadUsages = [] }) => deadUsages)].filter(
       ({ usage }) => usage?.quotaOwner === user,
     ).length,
     delayedMessages: model.streams
       .flatMap(({ delayed }) => delayed)
       .filter(({ message }) => message.quotaOwner === user).length,
-    groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => each.user === user).length,
+    groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => nameOf(each.user) === user)
+      .length,
     committedOffsets: sumOf(
-      model.consumerGroups.map(({ creator, offsets }) => (creator === user ? offsets.length : 0)),
+      model.consumerGroups.map(({ creator, offsets }) => (nameOf(creator) === user ? offsets.length : 0)),
     ),
     scheduleBytes: sumOf(
       model.schedules.map(({ owner, definition }) =>
-        owner === user ? Buffer.byteLength(definition.message, 'base64') : 0,
+        nameOf(owner) === user ? Buffer.byteLength(definition.message, 'base64') : 0,
       ),
     ),
     attributeBytes: sumOf([
-      ...model.queues.map(({ creator, settings }) => (creator === user ? attributeBytesOf(settings.protocol) : 0)),
-      ...model.exchanges.map(({ creator, protocol }) => (creator === user ? attributeBytesOf(protocol) : 0)),
+      ...model.queues.map(({ creator, settings }) =>
+        nameOf(creator) === user ? attributeBytesOf(settings.protocol) : 0,
+      ),
+      ...model.exchanges.map(({ creator, protocol }) => (nameOf(creator) === user ? attributeBytesOf(protocol) : 0)),
     ]),
-    redrives: model.redrives.filter((each) => !each.isDone && (each.user || each.queue.creator) === user).length,
+    redrives: model.redrives.filter((each) => !each.isDone && nameOf(each.user || each.queue.creator) === user).length,
     // The model knows neither Kafka's producers nor Redis. test/machine/quotas/random.test.ts draws these.
     producers: 0,
     ...{ redisKeys: 0, redisBytes: 0, redisGroups: 0, redisPendingEntries: 0 },
@@ -185,7 +190,7 @@ export function excessOf(
   count = 1,
 ): Omit<OutcomeNotice, 'sequence'> | undefined {
   const most = quotasOf(model, user)[quota]
-  return most !== undefined && usageOf(model, user)[quota] + count > most ? { ...exceeded } : undefined
+  return most !== undefined && usageOf(model, nameOf(user))[quota] + count > most ? { ...exceeded } : undefined
 }
 
 /** The rejection if the user cannot give a stream these limits. Its creator needs room for the increase, others for all. */

@@ -3,6 +3,7 @@
 import { mayUse } from './authors.ts'
 import { removeBindings } from './exchanges.ts'
 import { isFedByDenied, isStreamDenied, passesDenied } from './permissions.ts'
+import { nameOf } from './principals.ts'
 import { endConsumer } from './queues.ts'
 import { ANY_TEXT, type ModelConsumer, type ModelQueue, type ModelState, type ModelStream, matches } from './state.ts'
 
@@ -41,8 +42,11 @@ export function endDeniedReads(model: ModelState, queue: ModelQueue): void {
   for (const user of movers.filter(isDenied)) stopForbiddenTransfers(model, user)
 }
 
-export function stopForbiddenTransfers(model: ModelState, user: string): void {
-  for (const redrive of model.redrives.filter(({ author, isDone }) => author === user && !isDone)) {
+export function stopForbiddenTransfers(model: ModelState, principal: string): void {
+  for (const redrive of model.redrives.filter(
+    ({ author, isDone }) => nameOf(author) === nameOf(principal) && !isDone,
+  )) {
+    const user = redrive.author!
     const isOfAll = redrive.user === undefined
     const target = redrive.to?.name ?? (isOfAll ? redrive.origin : undefined)
     const closed =

@@ -7,6 +7,7 @@ import { shareOnUse } from './defaults.ts'
 import { queuesReached, streamsReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
 import { has, mayStoreOn } from './permissions.ts'
+import { isCustomer, userOf } from './principals.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf, MessageJudge } from './quotas.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSchedule, type ModelSession, type ModelState } from './state.ts'
@@ -22,6 +23,12 @@ function rejected(code: Code): CommandResult {
 
 function mayPublish(model: ModelState, { definition: { topic, queue }, owner: user }: Sender): boolean {
   return topic === undefined ? has(model, { user }, 'write', queue) : mayStoreOn(model, { user }, topic)
+}
+
+function isForeignId(model: ModelState, session: ModelSession, id: string): boolean {
+  return (
+    isCustomer(session.user) && !(['manage', 'write', 'publish'] as const).some((each) => has(model, session, each, id))
+  )
 }
 
 /** The queues that get a run, or why neither a queue nor a stream gets it. */
@@ -52,7 +59,7 @@ export function applyScheduleCommand(
   const known = model.schedules.find(({ definition }) => definition.schedule === command.schedule)
   const mayChange = known === undefined || known.owner === session.user || has(model, session, 'manage')
   if (command.type === 'setSchedule') return set(model, session, command, known, mayChange)
-  if (!mayChange) return rejected('Forbidden')
+  if (!mayChange || isForeignId(model, session, command.schedule)) return rejected('Forbidden')
   if (command.type === 'removeSchedule') {
     model.schedules = model.schedules.filter((each) => each !== known)
     return { result: { count: known === undefined ? 0 : 1 } }
@@ -105,6 +112,7 @@ function set(
   const isBad = topic === undefined ? queueNameProblem(queue ?? '') : queue !== undefined || topicProblem(topic)
   if (!hasRule || isBad) return rejected('Validation')
   const owner = named ?? session.user
+  if (isForeignId(model, session, definition.schedule)) return rejected('Forbidden')
   if (!(owner === session.user ? mayPublish(model, { definition, owner }) : has(model, session, 'admin'))) {
     return rejected('Forbidden')
   }
@@ -112,7 +120,7 @@ function set(
   const isSame = known !== undefined && textOf(known.definition) === textOf(definition)
   const isOrphan = isSame && known.formerOwner !== ''
   const isPaused = (model.machineVersion >= 10 ? paused : undefined) ?? known?.isPaused ?? false
-  const staysOrphan = isOrphan && owner === known.formerOwner && !model.users.some(({ name }) => name === owner)
+  const staysOrphan = isOrphan && owner === known.formerOwner && !userOf(model, owner)
   const keepsOwner = isSame && !isOrphan && (known.owner === owner || (named === undefined && mayPublish(model, known)))
   if (staysOrphan || keepsOwner) {
     if (isPaused === known!.isPaused) return undefined

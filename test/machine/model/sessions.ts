@@ -6,6 +6,7 @@ import type { TestFrame } from '../support/frames.ts'
 import { disrupt, hear } from './consumer-groups.ts'
 import { readClocks } from './downtime.ts'
 import { setAlarm } from './memory.ts'
+import { nameOf } from './principals.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { expire, requeue } from './settlement.ts'
@@ -86,8 +87,8 @@ function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type
   const user = userOf(model, command)
   const isAtQuota = excessOf(model, user, 'connections') !== undefined
   const rejectExcess = () => {
-    const most = model.users.find(({ name }) => name === user)!.quotas.connections
-    reject('LimitExceeded', `the user '${user}' would exceed its quota of ${most} for connections`)
+    const most = model.users.find(({ name }) => name === nameOf(user))!.quotas.connections
+    reject('LimitExceeded', `the user '${nameOf(user)}' would exceed its quota of ${most} for connections`)
   }
   let session: ModelSession | undefined
   if (command.type === 'attach') {

@@ -56,7 +56,7 @@ export function applyToMessages(
     const { dedupId, session: of, sequence } = command.release ?? {}
     const row = model.published.findIndex(
       (each) =>
-        each.id === `${queue.id} ${dedupId}` &&
+        each.id.split(' of ')[0] === `${queue.id} ${dedupId}` &&
         each.session === of &&
         each.sequence === sequence &&
         each.untilMs > model.timeMs,

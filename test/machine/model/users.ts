@@ -28,6 +28,7 @@ import {
   maySubscribe,
   passesDenied,
 } from './permissions.ts'
+import { hasClaim, nameOf, userOf } from './principals.ts'
 import { isTarget } from './queues.ts'
 import { cancelForbidden, consumersOf, stopForbiddenTransfers } from './revocation.ts'
 import type { ModelCommand } from './state.ts'
@@ -60,6 +61,8 @@ export const TRUST_RULES: Readonly<Record<string, boolean>> = {
 /** Valid from version 10 on. It does not match `IDENTITY`. */
 export const AUTHORITY_RULE = 'certificate:ca=clients&o=Acme&ou=shop'
 export const IDENTITY = { issuer: 'corp', claims: { sub: 'ann', groups: ['staff', 'ops'] } }
+/** Not valid from version 10 on. */
+export const MISPLACED = '{{sub}}.y'
 /** Valid from version 6 on. */
 export const VERIFIERS = ['$scram$i=4096', ...[22, 43, 43, 86, 86].map((length) => 'v'.repeat(length))].join('$')
 /** Valid from version 5 on. */
@@ -83,9 +86,11 @@ function mayRedriveOwn(
   permission: FinePermission = 'read',
 ): boolean {
   const source = model.queueNamed(queue)
-  const hasAny = model.users.some(({ name, rights }) => name === session.user && (rights.queues ?? rights[permission]))
+  const { rights } = userOf(model, session.user) ?? {}
+  const hasAny = rights?.queues ?? rights?.[permission]
   const isOpen =
-    mayName(model, session, permission, queue) || (hasAny && source !== undefined && isTarget(model, source))
+    mayName(model, session, permission, queue) ||
+    (hasAny !== undefined && source !== undefined && isTarget(model, source))
   const isItsOwn =
     origin === undefined ||
     queueNameProblem(origin) !== undefined ||
@@ -383,6 +388,11 @@ export function setUser(
     denied: withoutGaps({ ...former.denied, ...denied }),
     quotas: Object.fromEntries(Object.entries({ ...former.quotas, ...quotas }).filter(([, most]) => most !== null)),
   }
+  if (model.machineVersion >= 10) {
+    if (lists.flat(2).includes(MISPLACED)) return rejected('Validation')
+    if (hasClaim(user) && new Set(user.trust.map((rule) => rule.split(':')[0])).size > 1)
+      return rejected('Precondition')
+  }
   if (isLastAdmin(model, session, known) && !isAdmin(user)) return rejected('Precondition')
   if (known === undefined) model.users.push(user)
   else Object.assign(known, user)
@@ -403,10 +413,11 @@ export function removeUser(
   const user = model.users.find((each) => each.name === name)
   if (user === undefined) return rejected('NotFound')
   if (isLastAdmin(model, session, user)) return rejected('Precondition')
-  for (const queue of model.queues) if (queue.author === name && !isRefused(model, queue)) queue.author = undefined
+  for (const queue of model.queues)
+    if (nameOf(queue.author) === name && !isRefused(model, queue)) queue.author = undefined
   model.users = model.users.filter((each) => each !== user)
   for (const schedule of model.machineVersion >= 10 ? model.schedules : [])
-    if (schedule.owner === name) Object.assign(schedule, { owner: '', formerOwner: name })
+    if (nameOf(schedule.owner) === name) Object.assign(schedule, { owner: '', formerOwner: schedule.owner })
   model.schedules = model.schedules.filter(({ owner }) => owner !== name)
   changed(model, name)
   return undefined
@@ -433,10 +444,12 @@ function isLastAdmin(model: ModelState, session: ModelSession, user: ModelUser |
  * have, and with them their consumers.
  */
 export function changed(model: ModelState, user: string): void {
-  const cut = model.queues.filter((queue) => queue.owner?.user === user && losesBindings(model, queue.owner, queue))
+  const cut = model.queues.filter(
+    (queue) => queue.owner && nameOf(queue.owner.user) === user && losesBindings(model, queue.owner, queue),
+  )
   cancelForbidden(
     model,
-    model.consumers.filter(({ session }) => session.user === user),
+    model.consumers.filter(({ session }) => nameOf(session.user) === user),
     cut,
   )
   stopForbiddenTransfers(model, user)

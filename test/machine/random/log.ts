@@ -26,7 +26,7 @@ import { redeliveryFrame } from './redelivery.ts'
 import { fireFrame } from './schedules.ts'
 import { attributeValues, drawAttributes } from './settings.ts'
 import { drawKeyWrite, streamOf } from './streams.ts'
-import { USERS } from './users.ts'
+import { CUSTOMERS, USERS } from './users.ts'
 
 const TOPICS = ['x.y', 'x.y', 'x.y', 'x.z', 'x.z', 'w', 'x', 'x.z.z', 'not good']
 const SESSIONS_MAX = 7
@@ -266,7 +266,10 @@ type NodeRows = {
 export const nodeRows: NodeRows = {
   openSession: (model, random) => {
     if (model.sessions.length >= SESSIONS_MAX) return undefined
-    const user = model.users.length > 0 || random.chance(0.1) ? random.pick(USERS) : undefined
+    const user =
+      model.users.length > 0 || random.chance(0.1)
+        ? random.pick([...USERS, ...(model.machineVersion >= 10 ? CUSTOMERS : [])])
+        : undefined
     const delays = { leaseMs: random.oneOf(407, 2003), detachGraceMs: random.oneOf(0, 53, 1009) }
     return {
       nonce: random.below(15),
@@ -286,7 +289,9 @@ export const nodeRows: NodeRows = {
       nonce: random.below(15),
       session: session?.id ?? 77,
       connection: Math.max(0, (session?.connection ?? 1) + (random.maybe(0.2, -1, 0) ?? 1)),
-      user: random.chance(0.03) ? 'bob' : session?.user || undefined,
+      user: random.chance(0.03)
+        ? random.oneOf('bob', model.machineVersion >= 10 ? CUSTOMERS[0] : 'bob')
+        : session?.user || undefined,
       trusted: random.maybe(0.5, true, true, false),
       held: session === undefined ? [] : heldOf({ random, model, session }),
       ...bootOf(model, random),

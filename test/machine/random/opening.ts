@@ -22,7 +22,7 @@ import { firstPolicy } from './policies.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { drawRetention } from './streams.ts'
-import { author, dividedUser, firstUsers, revocation } from './users.ts'
+import { author, customerUser, dividedUser, firstUsers, revocation } from './users.ts'
 
 /** No visibility timeout ends together with these. */
 const LONG = { leaseMs: 2003, detachGraceMs: 103 }
@@ -133,6 +133,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ...(random.chance(0.2) ? subscription('sub.3', 'x.y') : []),
   ])
   if (random.chance(0.4)) yield* beyondQuotas(model)
+  if (model.machineVersion >= 10 && random.chance(0.5)) yield* firstCustomers(model)
   if (model.machineVersion < 6 || random.chance(0.3)) return
   yield* newSession(model, 'n1', 'ann', [
     dividedUser(random),
@@ -148,6 +149,20 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     { type: 'declareStream', stream: 's', retention: { ageMs: 1, bytes: 1, count: 1 }, ifAbsent: random.chance(0.3) },
     { type: 'declareGroup', stream: 's', queue: 's.g' },
   ])
+}
+
+/** Two principals of one user each set up their own things, and try those of the other. */
+function* firstCustomers(model: Model): Iterable<TestFrame> {
+  yield* newSession(model, 'n1', undefined, [customerUser])
+  for (const sub of ['c', 'y']) {
+    yield* newSession(model, 'n2', `bob sub=${sub}`, [
+      ...subscription(`sub.${sub}`, 'x.y'),
+      { type: 'configureQueue', queue: 'b.c', settings: { deadLetter: 'a' } },
+      { type: 'setSchedule', schedule: `x.${sub}`, everyMs: 500, topic: `x.${sub}`, message: MESSAGES[0]! },
+      { type: 'pauseSchedule', schedule: 'x.c' },
+      { type: 'move', queue: `b.${sub}`, to: 'a', perSecond: 1 },
+    ])
+  }
 }
 
 /** A user sets up things that depend on its permissions from then on, and mostly loses one of these. */

@@ -9,30 +9,39 @@ import {
 } from '../../../wire/model/permissions/types.ts'
 import { FIRST_QUOTAS, LATER_QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
 import type { TrustChanges } from '../../../wire/model/trust.ts'
-import { ACCESS_KEYS, AUTHORITY_RULE, HASHES, TRUST_RULES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
+import { ACCESS_KEYS, AUTHORITY_RULE, HASHES, MISPLACED, TRUST_RULES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
 export const USERS = ['ann', 'bob', 'ann', undefined, undefined]
+/** From machine version 10 on, these open sessions too. The last one lacks the claim. */
+export const CUSTOMERS = ['bob sub=c', 'bob sub=y', 'eve sub=c', 'ann sub=y', 'bob #digest']
 const NAMES = ['ann', 'bob', 'bob', 'eve', 'eve', 'no:body']
 const DIGESTS = ['1', '2', '3'].map((digit) => digit.repeat(64))
 const ALL: UserRights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true, admin: true }
 
 const permissionValues: { readonly [R in keyof UserRights]-?: readonly UserRights[R][] } = {
-  publish: [['#'], [], ['x.#', 'w'], ['*.y', 'amq.*', 'y'], ['x*']],
-  subscribe: [['#'], [], ['x.*'], ['x.#'], ['x..y']],
-  respond: [['#'], [], ['x.y']],
-  queues: [['#'], [], ['a', 'd', 'x'], ['b.*', 'e', 'meshmq.*']],
-  read: [['#'], [], ['a', 'x', '#stream:#'], ['b*', '#group:#', 'mesh*'], ['#new-stream:#']],
-  write: [['#'], [], ['d', 'x*'], ['a', 'b*', '#stream:#']],
-  configure: [['#'], [], ['a', 'd', '#new-stream:#'], ['b*', 'x*', '#stream:#', '#group:#']],
+  publish: [['#'], [], ['x.#', 'w'], ['*.y', 'amq.*', 'y'], ['x*'], ['x.{{sub}}', 'u.v']],
+  subscribe: [['#'], [], ['x.*'], ['x.#'], ['x..y'], ['x.{{sub}}.#'], [MISPLACED]],
+  respond: [['#'], [], ['x.y'], ['x.{{sub}}']],
+  queues: [['#'], [], ['a', 'd', 'x'], ['b.*', 'e', 'meshmq.*'], ['b.{{sub}}', 'a', 's']],
+  read: [
+    ['#'],
+    [],
+    ['a', 'x', '#stream:#'],
+    ['b*', '#group:#', 'mesh*'],
+    ['#new-stream:#'],
+    ['b.{{sub}}', '#stream:b.{{sub}}'],
+  ],
+  write: [['#'], [], ['d', 'x*'], ['a', 'b*', '#stream:#'], ['b.{{sub}}', 'a']],
+  configure: [['#'], [], ['a', 'd', '#new-stream:#'], ['b*', 'x*', '#stream:#', '#group:#'], ['b.{{sub}}']],
   observe: [true, false],
   manage: [true, false],
   admin: [true, false],
   policymaker: [true, false],
 }
 
-/** Names and prefixes of one word, since the model knows no other denied patterns. */
+/** Names, placeholders and prefixes of one word, since the model knows no other denied patterns. */
 const DENIED: readonly DeniedPatterns[] = [
   { queues: ['a'] },
   { publish: ['x.y'], subscribe: ['x.y'] },
@@ -40,6 +49,7 @@ const DENIED: readonly DeniedPatterns[] = [
   { read: ['a'], write: ['mesh*', '#stream:s'], configure: ['b*'] },
   { read: ['#stream:s'], configure: ['s'] },
   { read: ['s'], write: ['e', 'x', 's'] },
+  { publish: ['x.{{sub}}'], subscribe: ['x.{{sub}}'], read: ['b.{{sub}}'] },
   { read: [], write: [], configure: [] },
   { queues: [], publish: [], subscribe: [], respond: [] },
 ]
@@ -55,6 +65,14 @@ export const firstUsers: readonly ControlCommand[] = [
     quotas: { queues: 1, dedupIds: 1, connections: 2, schedules: 1, keys: 5, storeBytes: 1100, partitions: 3 },
   },
 ]
+
+/** Gives each principal of the second user names of its own, and a queue that they share. */
+export const customerUser: ControlCommand = {
+  type: 'setUser',
+  user: 'bob',
+  rights: { queues: ['a', 'b.{{sub}}', 's'], publish: ['x.{{sub}}'], subscribe: ['x.{{sub}}.#'] },
+  quotas: { connections: null, queues: 4, dedupIds: 4, schedules: 2 },
+}
 
 /** A user without `admin`, who may use every name. */
 export const author: ControlCommand = {

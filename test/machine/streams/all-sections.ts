@@ -163,6 +163,7 @@ export function withReleasedSegment(checkpoint: Restart): Restart {
     { type: 'setRetention', stream, retention: { count: 1 } },
   ]
   apply(...last.map((command, i): TestFrame => ({ kind: 'control', ...stamp, sequence: 4 + i, command })))
+  if (machine.version >= 10) machine.inspect(({ senders }) => senders.add(session, 'trusting sub=ann'))
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
   return read
 }

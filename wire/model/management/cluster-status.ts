@@ -18,10 +18,14 @@ export interface ClusterStatus {
    * node supports. `waitsFor` lists the reasons why the cluster has not been upgraded to it yet.
    */
   readonly machine: { readonly version: number; readonly known: number; readonly waitsFor: string[] }
-  /** The permissions of this client's user. Absent for a node's token, and in a cluster without logins. */
+  /** This client's permissions, with its placeholders filled in. Absent for a node's token, and in a cluster without logins. */
   readonly permissions?: Permissions
   /** The user as which this client acts, and the trusted identity that it has proved, if any. Absent for a node's token. */
-  readonly login?: { readonly user: string; readonly identity?: string }
+  readonly login?: {
+    readonly user: string
+    readonly identity?: string
+    readonly placeholders?: Readonly<Record<string, string>>
+  }
   /** The node option `clusterName`. */
   readonly clusterName?: string
   /** The id that was generated when the cluster was bootstrapped. */

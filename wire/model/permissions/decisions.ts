@@ -14,6 +14,7 @@ import {
   sharesNames,
   splitKind,
 } from './patterns.ts'
+import { userNameOf } from './principal.ts'
 import {
   type DeniedPatterns,
   type FinePermission,
@@ -108,7 +109,7 @@ export function sharedSourceOf(name: string): Source | undefined {
 }
 
 export interface NamedPermissions extends Permissions {
-  /** The user's name. It is needed only to recognize the user's own groups and streams. */
+  /** The principal. It is needed only to recognize its own groups and streams. */
   readonly name?: string
   /** A cache of `isAllowed(user, 'publish', topic)`. */
   mayPublish?(topic: string): boolean
@@ -165,7 +166,7 @@ export function isAllowed(
 function writesStream(user: NamedPermissions, topic: string, streams: StreamNames | undefined): boolean {
   const stream = streams?.streamNamed?.(topic)
   if (stream === undefined) return false
-  const standsForTopic = stream.creator !== user.name && stream.bindings.has(topic)
+  const standsForTopic = userNameOf(stream.creator) !== userNameOf(user.name ?? '') && stream.bindings.has(topic)
   return isAllowed(user, standsForTopic ? 'publishTo stream' : 'publishTo', topic)
 }
 

@@ -9,11 +9,13 @@ import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import { DEAD_LETTERS, patternProblem } from '../../../../wire/model/names.ts'
 import { covers, includesPattern, overlaps } from '../../../../wire/model/permissions/patterns.ts'
+import { escapeBraces, mapPatterns } from '../../../../wire/model/permissions/placeholders.ts'
 import { type FinePermission, finePermissions } from '../../../../wire/model/permissions/types.ts'
 import { permissionProblem } from '../../../../wire/model/permissions/validation.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import type { Expression } from './expression.ts'
 import { beginsWithWildcard, type Host } from './host.ts'
+import { quoted } from './user-expressions.ts'
 
 const BUILT_IN = Object.keys(builtInExchanges)
 const LITERAL = String.raw`(?:[\w:-]|\\[.:-])+`
@@ -93,8 +95,8 @@ export function translatePermissions(
     publish: publish[part],
   })
   return {
-    rights: { ...partOf('allowed'), subscribe: all.flatMap((each) => each.subscribe) },
-    denied: partOf('denied'),
+    rights: mapPatterns({ ...partOf('allowed'), subscribe: all.flatMap((each) => each.subscribe) }, escapeBraces),
+    denied: mapPatterns(partOf('denied'), escapeBraces),
     isUnrestricted,
   }
 }
@@ -147,7 +149,7 @@ function grantsIn(host: Host, user: string, prefixes: ReadonlySet<string>) {
   }
   for (const topic of host.file.topic_permissions.filter((each) => each.user === user)) {
     for (const access of ['write', 'read'] as const) {
-      const { patterns, isExact } = expressionOf(topic[access])
+      const { patterns, isExact } = expressionOf(withVariables(topic[access], user, host))
       if (patterns.includes('#')) continue
       if (host.prefix === undefined && topic.exchange === TOPICS_EXCHANGE) {
         keys[access] = intersect(keys[access], patterns)
@@ -169,6 +171,11 @@ function grantsIn(host: Host, user: string, prefixes: ReadonlySet<string>) {
   // messages, whereas meshmq's `subscribe` would allow that without one.
   const subscribe = queues.patterns.length + queues.names.length > 0 ? keys.read : []
   return { ...fine, queues, publish: withinKeys(publish, keys.write, omit), subscribe }
+}
+
+/** Fills in the variables that RabbitMQ expands in topic permissions. Each stands for its value as plain text. */
+function withVariables(source: string, username: string, { namespace }: Host): string {
+  return source.replace(/\{(username|vhost)\}/g, (_, name) => quoted(name === 'vhost' ? namespace.name : username))
 }
 
 /** Reports the operations that need different permissions in RabbitMQ and meshmq. `queues` are the imported queues. */

@@ -80,9 +80,14 @@ function localExpression(pattern: string, host: Namespace): string[] {
   return (first === '*' || first === host.prefix) && rest.length > 0 ? [toExpression(rest.join('.'))] : []
 }
 
+/** Returns the regular expression that matches this text. */
+export function quoted(text: string): string {
+  return text.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+}
+
 function toExpression(pattern: string): string {
   if (pattern === '#' || pattern === '*.#') return '.*'
-  const literal = (text: string) => decodeName(text).replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  const literal = (text: string) => quoted(decodeName(text))
   const isPrefix = /[^.]\*$/.test(pattern)
   const words = (isPrefix ? pattern.slice(0, -1) : pattern).split('.')
   const parts = words.map((word, i) => {

@@ -10,6 +10,7 @@ import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
@@ -106,7 +107,7 @@ export class Publisher {
     const longs: number[] = []
     const properties = readProperties(content.properties, (position) => longs.push(position))
     const { userId, headers = {} } = properties
-    if (userId !== undefined && userId !== this.#context.user) {
+    if (userId !== undefined && userId !== userNameOf(this.#context.user)) {
       throw new AmqpError(406, `user_id property set to '${userId}' but authenticated user was '${this.#context.user}'`)
     }
     const keys = [method.routingKey, ...keysIn(headers, 'CC'), ...keysIn(headers, 'BCC')]

@@ -104,7 +104,7 @@ const acl = subcommands<Connection, Promise<Reply>>(
   {
     WHOAMI: [
       2,
-      async (connection) => connection.services.host.userOf((await connection.client()).session) || 'default',
+      async (connection) => connection.services.host.loginOf((await connection.client()).session)?.name || 'default',
     ],
   },
   "; manage users with 'meshmq user'",

@@ -1,4 +1,5 @@
 /** Answers the queries about jobs, with their values from the log. waits.ts has the waits for results. */
+
 import type { Clock, Entry } from '../../../../raft/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { viewOf } from '../../../../wire/frame.ts'
@@ -10,6 +11,7 @@ import { encodeMessage } from '../../../../wire/message/message.ts'
 import type { FlowPage, FlowRow } from '../../../../wire/model/flow.ts'
 import { type JobChange, type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
+import type { MessageRef } from '../../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../../base/time-slice.ts'
 import {
   type Machine,
@@ -56,9 +58,10 @@ export class JobReads {
     if (typeof outcome === 'object') return [await this.#withValue(outcome)]
     const rows: JobRow[] = []
     let bytes = 0
-    const { name = '', messages: [ref] = [] } = query
-    const jobs =
-      ref && 'dedupId' in ref ? await this.#withDedupId(name, ref.dedupId) : select(what, this.#jobsOf(name), query)
+    const { name = '', messages: refs = [] } = query
+    const jobs = refs.some((ref) => 'dedupId' in ref)
+      ? await this.#withDedupIds(name, refs)
+      : select(what, this.#jobsOf(name), query)
     for (const job of jobs) {
       if (bytes >= LIST_BYTES_MAX) break
       const row = await this.#withValue(job)
@@ -107,6 +110,15 @@ export class JobReads {
       else jobs.push(value === undefined ? row : Object.assign(row, await this.#valueAt(value)))
     }
     return { ...page, jobs }
+  }
+
+  /** The second dedup id is tried only if the first names no job. */
+  async #withDedupIds(name: string, refs: readonly MessageRef[]): Promise<StoredJob[]> {
+    for (const ref of refs.slice(0, 2)) {
+      const jobs = 'dedupId' in ref ? await this.#withDedupId(name, ref.dedupId) : []
+      if (jobs.length > 0) return jobs
+    }
+    return []
   }
 
   async #withDedupId(name: string, dedupId: string): Promise<StoredJob[]> {

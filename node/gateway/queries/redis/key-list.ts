@@ -89,7 +89,7 @@ function searchedPrefixes(search: string): string[] {
  * teams. The result is sorted, and no two of its prefixes overlap. Each name is still checked.
  */
 function readablePrefixes(prefixes: readonly string[], { machine, session }: QueryContext): string[] {
-  const rights = session.user.kind === 'user' ? machine.users.get(session.user.name)?.rights : undefined
+  const rights = session.user.kind === 'user' ? machine.users.permissionsOf(session.principal)?.rights : undefined
   const patterns = rights === undefined ? ['#'] : [...(rights.queues ?? []), ...(rights.read ?? [])]
   const starts = patterns.filter((pattern) => !hasKind(pattern)).map((pattern) => pattern.replace(/\.?#.*|\*.*/s, ''))
   const narrowed = prefixes.flatMap((prefix) =>

@@ -72,7 +72,7 @@ export const clusterQueries = {
       if (session.user.kind !== 'user') session.require('observe')
     },
     audit: 'none',
-    answer: (_, { machine, session }) => machine.redisUsage(session.may('observe') ? undefined : session.user.name),
+    answer: (_, { machine, session }) => machine.redisUsage(session.may('observe') ? undefined : session.principal),
   },
   overrides: {
     permission: needs('observe'),

@@ -1,8 +1,10 @@
 /** The queries about queues, their messages and their jobs. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import type { DeadLetterFields } from '../../../../wire/frames/queries.ts'
-import { queueNameProblem } from '../../../../wire/model/names.ts'
+import type { DeadLetterFields, QueryRequest } from '../../../../wire/frames/queries.ts'
+import { DEAD_LETTERS, queueNameProblem } from '../../../../wire/model/names.ts'
+import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
+import type { MessageRef } from '../../../../wire/model/queued-message.ts'
 import type { DeadLetterFilter, MessageCopy } from '../../../machine/index.ts'
 import { count, flag, sortedPaging, strict, text } from '../../query-fields.ts'
 import { deniedReads } from '../audit.ts'
@@ -12,13 +14,15 @@ import { HELD_MESSAGES_MAX, readHeld } from '../held-messages.ts'
 import { listMessages, unreadOf } from '../list.ts'
 import { locateMessages, withProcessingJob } from '../locate.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from '../peek.ts'
-import { filteredListing, type Permission } from '../permissions.ts'
+import { filteredListing, type Permission, type QueryPermissions } from '../permissions.ts'
 import { isPaged, listOf, queueRows } from '../sized-answers.ts'
 import { findUnread, withStreams } from '../unread/find.ts'
 import { listUnread } from '../unread/scan.ts'
 import type { Parsed, QueryContext, QueryTable } from './row.ts'
 
 const CONSUMERS_MAX = 1_000
+
+type NamedJobs = Pick<QueryRequest<'job'>, 'message' | 'messages'>
 
 const seesStats: Permission<Parsed> = ({ name }, permissions) => permissions.requireStats(name)
 const seesStatsOrDeadLetters: Permission<Parsed> = ({ name }, permissions) => {
@@ -29,6 +33,9 @@ const readsMessagesOrDeadLetters: Permission<Parsed<DeadLetterFields>> = ({ name
   if (permissions.reads(name)) return
   if (!permissions.hasDeadLettersIn(name)) permissions.refuseMessages(name)
   if (origin !== undefined && !permissions.seesOrigin(origin)) permissions.refuseMessages(origin)
+}
+const readsOrFollows: Permission<Parsed<NamedJobs>> = (query, permissions) => {
+  if (!permissions.follows(query.name, jobsIn(query))) permissions.requireMessages(query.name)
 }
 
 export const queueQueries = {
@@ -109,14 +116,22 @@ export const queueQueries = {
   },
   locate: {
     parse: { after: text, origin: text, reason: text, messages: strict.messages, withBodies: flag, unread: flag },
-    permission: readsMessagesOrDeadLetters,
+    permission: (query, permissions) => {
+      if (!onlyFollows(query, permissions)) readsMessagesOrDeadLetters(query, permissions)
+    },
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
-    async answer(query, context) {
-      const filter = filterOf(query, context)
-      const page = (await locateMessages(context, query, filter)) ?? noQueue(query.name)
-      return await withProcessingJob(context, page, query, filter, (queue) => context.permissions.reads(queue))
+    async answer(asked, context) {
+      const { permissions } = context
+      const { name, origin, reason } = asked
+      const isSender = onlyFollows(asked, permissions)
+      const filter = isSender ? { origin, reason } : filterOf(asked, context)
+      const query = { ...asked, messages: permissions.storedRefs(origin ?? name, asked.messages) }
+      const page = (await locateMessages(context, query, filter)) ?? noQueue(name)
+      // The cursor `after` names the sought messages too, and a client may have changed it.
+      const shown = isSender ? { ...page, messages: page.messages.filter((each) => permissions.hasSent(each)) } : page
+      return await withProcessingJob(context, shown, query, filter, (queue) => permissions.reads(queue))
     },
   },
   find: {
@@ -131,17 +146,22 @@ export const queueQueries = {
       const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => permissions.seesCopy(copy)
       const seesQueue = (queue: string) => permissions.seesQueue(queue)
       if (query.unread) return await findUnread(context, query, seesQueue)
-      return withStreams(machine, await findMessage(machine, bodies, query.message, clock, isVisible), seesQueue)
+      const found = withStreams(machine, await findMessage(machine, bodies, query.message, clock, isVisible), seesQueue)
+      // Whether an id exists tells how much another principal has sent.
+      if (!hasClaims(session.principal) || isVisible === undefined || permissions.hasSent(query.message)) return found
+      const { isKnown: _, ...rest } = found
+      return rest
     },
   },
   job: {
     parse: { max: count, message: strict.message, messages: strict.messages, waitMs: count, isRepeated: flag },
-    permission: readsMessages,
+    permission: readsOrFollows,
     audit: deniedReads,
     isSerial: true,
     beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
     wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome)),
-    answer: (query, { jobReads }, { outcome }) => jobReads.read('job', query, outcome),
+    answer: (query, { jobReads, permissions }, { outcome }) =>
+      jobReads.read('job', { ...query, messages: permissions.storedRefs(query.name, query.messages) }, outcome),
   },
   jobChange: {
     parse: { message: strict.message, waitMs: count, isRepeated: flag, state: text, attempt: count, revision: count },
@@ -161,7 +181,7 @@ export const queueQueries = {
   },
   flow: {
     parse: { max: count, after: text, message: strict.message },
-    permission: readsMessages,
+    permission: readsOrFollows,
     audit: 'none',
     isSerial: true,
     answer: (query, { jobReads, permissions }) => jobReads.readFlow('flow', query, permissions),
@@ -174,6 +194,19 @@ export const queueQueries = {
     answer: (query, { jobReads }) => jobReads.readFlow('childResults', query),
   },
 } satisfies Partial<QueryTable>
+
+function jobsIn({ message, messages = [] }: NamedJobs): readonly MessageRef[] {
+  return message === undefined ? messages : [message, ...messages]
+}
+
+/** Whether the client may not read the queue, but asks for jobs that it has sent to it, or for their dead letters. */
+function onlyFollows(
+  { name, origin, messages = [] }: Parsed<DeadLetterFields & NamedJobs>,
+  permissions: QueryPermissions,
+): boolean {
+  const queue = name === DEAD_LETTERS ? (origin ?? name) : name
+  return permissions.follows(queue, messages) && !permissions.reads(queue)
+}
 
 /** Selects the dead letters that the query asks for and that its user may read. */
 function filterOf({ name, origin, reason }: Parsed<DeadLetterFields>, { permissions }: QueryContext): DeadLetterFilter {

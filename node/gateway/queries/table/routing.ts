@@ -1,6 +1,7 @@
 /** The queries about exchanges, routes, virtual hosts and schedules. */
 
 import { MeshError } from '../../../../wire/errors.ts'
+import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
 import { count, object, text } from '../../query-fields.ts'
 import { anyone, filteredListing, needs } from '../permissions.ts'
@@ -26,10 +27,13 @@ export const routingQueries = {
     answer: (query, { machine, permissions }) => listOf(exchangeRows(machine, permissions, query.after), query),
   },
   isRouted: {
-    // No permission is needed, since a publish with `requireQueue` also reveals whether a topic is bound.
+    // No permission is needed, since a publish with `requireQueue` also reveals whether a topic is bound. But a
+    // principal with claims must not learn whether another one is subscribed to its inbox.
     permission: anyone,
     audit: 'none',
-    answer: ({ name }, { machine }) => machine.routing.isRouted(name),
+    answer: ({ name }, { machine, session }) =>
+      (!hasClaims(session.principal) || machine.sessions.mayPublishTo(session.attachment.session, name)) &&
+      machine.routing.isRouted(name),
   },
   route: {
     parse: { exchange: text, headers: text },

@@ -20,6 +20,8 @@ export const Section = {
   userTrustRules: 141,
   userPermissions: 37,
   sessionUsers: 38,
+  /** Since machine version 10. */
+  senders: 142,
   sessions: 4,
   attachments: 5,
   outcomes: 6,

@@ -176,7 +176,7 @@ export class Producers {
     this.byName.delete(producer.name)
     this.countRows(producer, -1 - producer.partitions.size)
     this.#userListOf(producer)?.delete(producer)
-    if (this.rowsByUser.of(producer.user) === 0) this.#byUser.delete(producer.user)
+    if (this.listsOf(producer.user).every(({ size }) => size === 0)) this.#byUser.delete(producer.user)
   }
 
   #userListOf({ user, name }: Producer): Set<Producer> | undefined {

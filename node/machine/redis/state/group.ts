@@ -3,6 +3,7 @@
  * acknowledged. Such a pending entry belongs to a consumer, which is only a name. A pending entry has no deadline,
  * changes its consumer only by a claim, and does not keep its body from being trimmed.
  */
+import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import { partitionPoint } from '../../base/binary-search.ts'
 import { NO_PROGRESS } from '../../stream/group-progress.ts'
 
@@ -32,7 +33,9 @@ export class RedisGroupTotals {
   /** The numbers of groups, consumers and pending entries, by the user who created the group. Quotas limit them. */
   readonly byCreator = new Map<string, { groups: number; consumers: number; pending: number }>()
 
-  count({ consumers, pending, creator }: RedisGroup, change: 1 | -1): void {
+  count(group: RedisGroup, change: 1 | -1): void {
+    const { consumers, pending } = group
+    const creator = userNameOf(group.creator)
     this.groups += change
     this.consumers += change * consumers.size
     if (!this.byCreator.has(creator)) this.byCreator.set(creator, { groups: 0, consumers: 0, pending: 0 })
@@ -69,7 +72,7 @@ export class RedisGroup {
     this.creator = creator
     this.#totals = totals
     totals.count(this, 1)
-    this.#ofCreator = totals.byCreator.get(creator)!
+    this.#ofCreator = totals.byCreator.get(userNameOf(creator))!
   }
 
   addConsumer(name: string, seenMs: number, activeMs = Number.POSITIVE_INFINITY): RedisConsumer {

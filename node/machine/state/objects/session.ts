@@ -46,8 +46,8 @@ export class Session {
   readonly id: number
   readonly name: string
   /**
-   * The name of the user that the session belongs to. Empty if its client logged in with a token of the configuration,
-   * or without credentials.
+   * The principal that the session belongs to: its user's name, with the values of that user's placeholders. Empty if
+   * its client logged in with a token of the configuration, or without credentials.
    */
   readonly user: string
   readonly leaseMs: number

@@ -1,5 +1,7 @@
 /** Checks messages against quotas before they are stored. */
+
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import type { Quota } from '../../../../wire/model/quotas.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../base/message-usage.ts'
@@ -63,7 +65,7 @@ export class PlannedUsage {
   /** Adds `more` to the user's planned usage of a quota. Returns a rejection if an increase exceeds the quota. */
   add(user: string, quota: Quota, more: number): Rejection | undefined {
     if (more === 0 || this.#state.users.get(user)?.quotas[quota] === undefined) return undefined
-    const key = `${quota} ${user}`
+    const key = `${quota} ${userNameOf(user)}`
     const planned = (this.#byQuota.get(key) ?? 0) + more
     this.#byQuota.set(key, planned)
     return more > 0 ? quotaRejection(this.#state, user, quota, planned) : undefined

@@ -2,7 +2,9 @@
  * Decides toward whose quotas a message counts, and with how many bytes (ADR 49). A message gets a quota owner only if
  * its publisher has a quota on messages or values. So the messages of other users have no tracking overhead.
  */
+
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import { roundedSize, withUsage } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf, withMetadata } from '../../backlog/order-key.ts'
 import { MESSAGE_OVERHEAD_BYTES, type MessageUsage } from '../../base/message-usage.ts'
@@ -17,7 +19,9 @@ export function quotaOwnerOf({ users }: State, user: string | undefined): string
   const quotas = user ? users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
   const { diskBytes, redisKeys, redisBytes, queuedMessages, delayedMessages } = quotas
-  return (diskBytes ?? redisKeys ?? redisBytes ?? queuedMessages ?? delayedMessages) === undefined ? undefined : user
+  return (diskBytes ?? redisKeys ?? redisBytes ?? queuedMessages ?? delayedMessages) === undefined
+    ? undefined
+    : userNameOf(user!)
 }
 
 /**
@@ -48,7 +52,7 @@ export function bytesOfCopies(size: number, queues: number, streams: number): nu
 
 /** Returns what a queued message counts toward its owner's quotas, or undefined if no such quota applies. */
 export function usageInQueue(state: State, quotaOwner: string | undefined, size: number): MessageUsage | undefined {
-  return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(quotaOwner, bytesInQueue(size)) : undefined
+  return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(userNameOf(quotaOwner), bytesInQueue(size)) : undefined
 }
 
 /**

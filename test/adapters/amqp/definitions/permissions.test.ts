@@ -74,3 +74,21 @@ it('a user of an earlier import gets only what the file grants in a new virtual 
   const [, write, read] = (await imported([permit('shop', '', '', '.*')], current)).allowed
   expect([write, read]).toEqual(['app-1 app-later b x', NAMES.join(' ')])
 })
+
+it("fills in {username} and {vhost} of a topic permission, and keeps a name's braces literal", async () => {
+  const own = '^{username}\\.{vhost}\\..*'
+  const file = readRabbitFile(
+    {
+      users: [{ name: 'a.b' }],
+      permissions: [{ ...permit('/', '.*', '.*', '.*'), user: 'a.b' }],
+      topic_permissions: [
+        { user: 'a.b', vhost: '/', exchange: 'amq.topic', write: own, read: '^x\\.\\{\\{sub\\}\\}$' },
+      ],
+    },
+    undefined,
+  )
+  const { rights = {} } = (await translate(file, {}, false)).definitions.users![0]!
+  const topics = ['a.b./.heat', 'axb./.heat', '{username}.{vhost}.heat']
+  expect(topics.map((topic) => isAllowed({ rights }, 'publish', topic))).toEqual([true, false, false])
+  expect(rights.subscribe).toEqual(['x.{{{{sub}}'])
+})

@@ -43,13 +43,15 @@ export function listed(answer: unknown, name: string): void {
   if (!JSON.stringify(answer).includes(`${name}"`)) throw new Error(WITHOUT_TEXT)
 }
 
-async function clientsOf(mesh: LoopbackMesh, user: string) {
-  const token = `the-token-of-${user}-0123456789`
+/** Creates the user. With a provider's token, only SQS and SNS log in as that user, since they take no token. */
+export async function clientsOf(mesh: LoopbackMesh, user: string, providerToken?: string) {
+  const main = `the-token-of-${user}-0123456789`
+  const token = providerToken ?? main
   const master = await connect({ servers: mesh.urls, token: 'master', logger: false })
   const { admin } = master
   const key = await admin.generateAccessKey()
   const rights = { read: ALL, write: ALL, configure: ALL, publish: ALL, subscribe: ALL, respond: ALL, admin: true }
-  await admin.setUser(user, { tokens: { main: token }, accessKeys: { [key.id]: true }, rights })
+  await admin.setUser(user, { tokens: { main }, accessKeys: { [key.id]: true }, rights })
   const node = mesh.node('n1')
   const ports = node.adapterPorts
   const aws = settingsFor(endpointOf(mesh), { accessKeyId: key.id, secretAccessKey: key.secret })
@@ -92,8 +94,9 @@ async function clientsOf(mesh: LoopbackMesh, user: string) {
   }
 }
 
-export async function startScene() {
+export async function startScene(more: object = {}) {
   const options = {
+    ...more,
     amqp: PORT,
     kafka: PORT,
     redis: PORT,
@@ -107,7 +110,7 @@ export async function startScene() {
     await Promise.all([root.close(), user.close()])
     await mesh.close()
   }
-  return { root, user, close }
+  return { mesh, root, user, close }
 }
 
 /** A queue with one message. */

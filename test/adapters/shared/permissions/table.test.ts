@@ -1,5 +1,4 @@
 /** Runs each row of the table of calls in docs/reference/permissions-by-call.md, with its permissions and without each of them. */
-import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { handlers } from '../../../../node/adapters/kafka/handlers.ts'
 import { commands } from '../../../../node/adapters/redis/handlers.ts'
@@ -10,53 +9,10 @@ import {
   plainPermissions,
   type UserRights,
 } from '../../../../wire/model/permissions/types.ts'
-import { tableRows } from '../../../tidy/documents.ts'
-import { amqpCalls } from './amqp-calls.ts'
-import { snsCalls, sqsCalls } from './aws-calls.ts'
-import { kafkaCalls } from './kafka-calls.ts'
-import { queuedRedisCalls, redisCalls } from './redis-calls.ts'
+import { queuedRedisCalls } from './redis-calls.ts'
 import { type Calls, type Names, namesOf, startScene, stateOf, WITHOUT_TEXT } from './scene.ts'
-import { httpCalls, sdkCalls } from './sdk-calls.ts'
+import { protocols, type Requirement, rows } from './table.ts'
 
-const protocols: Record<string, Calls> = {
-  SDK: sdkCalls,
-  HTTP: httpCalls,
-  AMQP: amqpCalls,
-  Kafka: kafkaCalls,
-  SQS: sqsCalls,
-  SNS: snsCalls,
-  Redis: redisCalls,
-}
-
-/** One of the permissions is needed for the name with this role, or for `some` name. */
-interface Requirement {
-  readonly permissions: readonly string[]
-  readonly role: keyof Names | 'some'
-}
-
-/** Parses a cell such as "`read` and `write`; `write` for the target; any for the group". */
-function requirementsOf(cell: string): Requirement[] {
-  return (cell === 'Nothing' ? [] : cell.split('; ')).flatMap((part) => {
-    const [, list, role] = /^(.*?)(?: for (?:the )?(source|target|topic|group|some)(?: name)?)?$/.exec(part)!
-    return list!.split(/, | and /).map((each) => {
-      const permissions = /^any$/i.test(each)
-        ? finePermissions
-        : each.split(' or ').map((name) => name.replaceAll('`', ''))
-      const isOfTopics = ['publish', 'subscribe', 'respond'].includes(permissions[0]!)
-      return { permissions, role: (role ?? (isOfTopics ? 'topic' : 'object')) as Requirement['role'] }
-    })
-  })
-}
-
-const page = readFileSync(new URL('../../../../docs/reference/permissions-by-call.md', import.meta.url), 'utf8')
-const rows = tableRows(page, 'Protocol')!.flatMap(([protocol, calls, needs]) =>
-  calls!.split(', ').map((call) => ({
-    protocol: protocol!,
-    call: call.replaceAll('`', ''),
-    needs: needs!,
-    requirements: requirementsOf(needs!),
-  })),
-)
 const callsOf = (protocol: string) => rows.filter((row) => row.protocol === protocol).map(({ call }) => call)
 
 describe('the table', () => {

@@ -1,0 +1,186 @@
+/** Two customers who log in as one user, on what they share: a queue of orders, dedup ids, schedules and listings. */
+import { connect as connectAmqp } from 'amqplib'
+import { Redis } from 'ioredis'
+import { expect, it } from 'vitest'
+import { type Client, encodeWord } from '../../client/index.ts'
+import { RawClient } from '../../client/raw/index.ts'
+import { cursorText } from '../../node/gateway/queries/message-source.ts'
+import { runCli } from '../cli/run-cli.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { eventually } from '../support/eventually.ts'
+import { IdentityProvider } from '../support/identity-provider.ts'
+import { LoopbackMesh } from './mesh.ts'
+
+const HOUR_MS = 3_600_000
+const PORT = { listen: '127.0.0.1:0' }
+const forbidden = { code: 'Forbidden' }
+const rights = { subscribe: ['inbox.{{sub}}.#'], publish: ['cart.{{sub}}.*', 'feedback'], write: ['orders'] }
+
+async function start() {
+  const provider = await IdentityProvider.start()
+  const options = { tokens: ['master'], issuers: provider.issuers, amqp: PORT, redis: PORT }
+  const mesh = closeAfterTest(await LoopbackMesh.start(options, 1))
+  const root = await mesh.client('n1', { token: 'master', logger: false })
+  await root.admin.setUser('customer', { rights, trust: { 'corp:aud=meshmq': true } })
+  await root.queue('orders').declare({ results: { ttlMs: HOUR_MS }, maxAttempts: 1 })
+  const logIn = (sub: unknown, more = {}) =>
+    mesh.client('n1', { token: provider.token({ sub, ...more }), logger: false })
+  const http = (sub: string, path: string, init?: RequestInit) =>
+    fetch(`http://127.0.0.1:${mesh.node('n1').port}${path}`, {
+      ...init,
+      headers: { authorization: `Bearer ${provider.token({ sub })}`, ...init?.headers },
+    })
+  return { provider, mesh, root, logIn, http, ann: await logIn('ann'), bob: await logIn('bob') }
+}
+
+const orders = (client: Client) => client.queue('orders')
+
+it('tells a customer and its responder the resolved names', async () => {
+  const { root, logIn } = await start()
+  const client = await logIn('ann@shop.example')
+  const sub = encodeWord('ann@shop.example')
+  expect(await client.whoami()).toEqual({
+    user: 'customer',
+    placeholders: { user: 'customer', sub: 'ann@shop%2Eexample' },
+    rights: { subscribe: [`inbox.${sub}.#`], publish: [`cart.${sub}.*`, 'feedback'], write: ['orders'] },
+    denied: {},
+  })
+  await root.respond('cart.*.add', ({ caller }) => caller)
+  const { body } = await client.request(`cart.${sub}.add`, 1)
+  expect(body).toMatchObject({ user: 'customer', subject: 'ann@shop.example', placeholders: { sub } })
+  expect((await root.admin.connections()).connections.map(({ user }) => user)).toContain('customer')
+  await expect(root.whoami()).rejects.toMatchObject({ code: 'Precondition' })
+})
+
+it('lets a customer follow only the jobs that it has sent, also in a later session', async () => {
+  const { root, logIn, ann, bob } = await start()
+  const { id } = await orders(ann).send('ok', { dedupId: 'first' })
+  const failing = await orders(ann).send('bad')
+  const bobs = await orders(bob).send('ok')
+  await ann.close()
+  const again = await logIn('ann')
+  const refusesBob = async () => {
+    for (const method of ['status', 'result', 'get', 'flowOf'] as const)
+      await expect(orders(bob)[method](id), method).rejects.toMatchObject(forbidden)
+    expect(await orders(bob).status({ dedupId: 'first' })).toEqual({ state: 'unknown' })
+  }
+  expect(await orders(again).status(id)).toMatchObject({ state: 'waiting', id })
+  await refusesBob()
+
+  // A cursor names the messages that are still sought.
+  const refOf = (each: string) => each.split('-').slice(-2).map(Number) as [number, number]
+  const [session, sequence] = refOf(bobs.id)
+  const after = cursorText('located', [1, 1_000, 0, 1, ...refOf(id)])
+  const page = await RawClient.of(bob).query('locate', { name: 'orders', messages: [{ session, sequence }], after })
+  expect(page.messages).toEqual([])
+
+  await orders(root).consume(({ body }) => (body === 'ok' ? 'shipped' : Promise.reject(new Error('sold out'))))
+  expect(await orders(again).result(id)).toBe('shipped')
+  expect(await orders(again).status({ dedupId: 'first' })).toMatchObject({ state: 'completed', id })
+  await expect(orders(again).result(failing.id)).rejects.toMatchObject({ code: 'Remote' })
+  await refusesBob()
+  for (const method of ['jobs', 'list', 'peek', 'stats'] as const)
+    await expect(orders(again)[method](), method).rejects.toMatchObject(forbidden)
+  await orders(root).declare({ results: null })
+  expect(await orders(again).status(failing.id)).toMatchObject({ state: 'failed', error: 'sold out' })
+  await expect(orders(bob).status(failing.id)).rejects.toMatchObject(forbidden)
+})
+
+it('keeps the dedup ids of customers apart', async () => {
+  const { root, ann, bob } = await start()
+  await orders(root).bind('feedback')
+  for (const client of [ann, bob, ann, bob]) {
+    await orders(client).send(1, { dedupId: 'plain' })
+    await orders(client).send(1, { dedupId: 'later', debounce: true, delayMs: HOUR_MS })
+    await client.transaction((tx) => void tx.publish('feedback', 1, { dedupId: 'atomic' }))
+  }
+  expect(await orders(root).stats({ consistent: true })).toMatchObject({ ready: 4, delayed: 2 })
+})
+
+it('knows which customer has sent a job over HTTP', async () => {
+  const { root, http, ann, bob } = await start()
+  await orders(root).bind('feedback')
+  for (const [sub, own, other] of [
+    ['ann', ann, bob],
+    ['bob', bob, ann],
+  ] as const) {
+    const { id } = (await (await http(sub, '/publish/feedback', { method: 'POST', body: '1' })).json()) as {
+      id: string
+    }
+    expect(await orders(own).status(id)).toMatchObject({ state: 'waiting' })
+    await expect(orders(other).status(id)).rejects.toMatchObject(forbidden)
+  }
+})
+
+it('keeps those apart who lack the claim', async () => {
+  const { root, logIn } = await start()
+  await root.admin.setUser('customer', { rights: { subscribe: ['inbox.{{org}}.#'], publish: [] } })
+  const [ann, bob] = [await logIn('ann'), await logIn('bob', { org: ['a'] })]
+  expect((await bob.whoami()).rights).toEqual({ write: ['orders'] })
+  await expect(orders(bob).status((await orders(ann).send(1)).id)).rejects.toMatchObject(forbidden)
+})
+
+it('refuses a renewal with other values', async () => {
+  const { provider, ann } = await start()
+  const renew = (sub: string) => RawClient.of(ann).query('renewLogin', { secret: provider.token({ sub }) })
+  await expect(renew('bob')).rejects.toMatchObject(forbidden)
+  await renew('ann')
+  expect((await ann.whoami()).placeholders.sub).toBe('ann')
+})
+
+it('reconnects the customers when the placeholders come to name another claim', async () => {
+  const { root, logIn } = await start()
+  const client = await logIn('ann', { org: 42 })
+  await root.admin.setUser('customer', { rights: { read: ['news.{{org}}'] } })
+  await eventually(async () => expect((await client.whoami()).rights.read).toEqual(['news.42']))
+})
+
+it("shows a customer nothing of another's connections, schedules, subscriptions and messages", async () => {
+  const { provider, mesh, root, http, ann, bob } = await start()
+  await root.admin.setUser('customer', { rights: { read: ['mine.{{sub}}'] } })
+  const { amqp, redis } = mesh.node('n1').adapterPorts
+  const password = (sub: string) => provider.token({ sub })
+  closeAfterTest(await connectAmqp({ hostname: '127.0.0.1', port: amqp, username: '', password: password('ann') }))
+  const connections = async (sub: string) => (await (await http(sub, '/api/connections')).json()) as object[]
+  expect([await connections('ann'), await connections('bob')]).toMatchObject([[{ user: 'customer' }], []])
+
+  const [first, second] = ['ann', 'bob'].map((sub) => {
+    const client = new Redis({ host: '127.0.0.1', port: redis!, password: password(sub), connectionName: sub })
+    return closeAfterTest({ client, close: async () => client.disconnect() }).client
+  })
+  expect(await first!.call('ACL', 'WHOAMI')).toBe('customer')
+  expect(`${await second!.client('LIST')}`.match(/ (name|user)=\w+/g)).toEqual([' name=bob', ' user=customer'])
+
+  const remind = (client: Client, id: string) => client.schedule(id, { everyMs: HOUR_MS }, { queue: 'orders', body: 1 })
+  await expect(remind(bob, 'cart.ann.reminder')).rejects.toMatchObject(forbidden)
+  await remind(ann, 'cart.ann.reminder')
+  const schedules = async (client: Client) => (await RawClient.of(client).query('schedules', {})).schedules
+  expect([await schedules(ann), await schedules(bob)]).toMatchObject([[{ owner: 'customer sub=ann' }], []])
+
+  await root.subscribe('cart.#', () => {})
+  const isRouted = (client: Client) => RawClient.of(client).query('isRouted', { name: 'cart.ann.add' })
+  expect([await isRouted(ann), await isRouted(bob)]).toEqual([true, false])
+
+  const { session } = RawClient.of(ann)
+  const find = (client: Client) => RawClient.of(client).query('find', { message: { session, sequence: 99 } })
+  expect([await find(ann), await find(bob)]).toEqual([{ copies: [], isKnown: false }, { copies: [] }])
+})
+
+it('explains and changes patterns with placeholders in the CLI, and exports them', async () => {
+  const { mesh, root } = await start()
+  const user = (...args: string[]) => runCli(['user', ...args, '-s', mesh.url('n1'), '--token', 'master'])
+  const can = (topic: string, ...more: string[]) => user('can', 'customer', 'subscribe', topic, ...more)
+  expect((await can('inbox.a%2Eb.x', '--claim', 'sub=a.b')).stdout).toMatch(/^yes: the pattern 'inbox.a%2Eb.#'/)
+  expect(await can('inbox.ann.x')).toMatchObject({
+    stdout: expect.stringMatching(/^no/),
+    stderr: expect.stringContaining('--claim sub='),
+  })
+  await user('deny', 'customer', '--subscribe', 'inbox.eve.#')
+  expect((await can('inbox.eve.x', '--claim', 'sub=eve')).stdout).toMatch(/^no: the denied pattern/)
+  expect((await user('allow', 'customer', '--read', 'cart-{{sub}}')).stderr).toContain('a whole word')
+
+  const definitions = await root.admin.exportDefinitions()
+  await root.admin.removeUser('customer')
+  await root.admin.importDefinitions(definitions)
+  expect(await root.admin.users()).toMatchObject([{ rights, denied: { subscribe: ['inbox.eve.#'] } }])
+})
