@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { isPatternPermission, patternPermissions } from '../../../../wire/model/permissions/types.ts'
 import { IdentityProvider } from '../../../support/identity-provider.ts'
-import { type Clients, clientsOf, type Names, namesOf, type Setup, startScene, stateOf, WITHOUT_TEXT } from './scene.ts'
+import { type Clients, clientsOf, type Names, namesOf, startScene, stateOf, WITHOUT_TEXT } from './scene.ts'
 import { protocols, rows } from './table.ts'
 
 const REFUSAL = new RegExp(`lacks the (right|permission)|must be a name for which|${WITHOUT_TEXT}`)
@@ -12,10 +12,11 @@ const rightsFor = (pattern: string) => ({
 })
 
 /** SQS and SNS can use a name with dots, but cannot create it. */
-const createdForAws: Record<string, Setup> = {
-  SQS: async ({ sdk, sqs }, { object, source }) => {
+const createdForAws: Record<string, (root: Clients, names: Names, call: string) => Promise<unknown>> = {
+  SQS: async ({ sdk, sqs }, { object, source }, call) => {
     await sdk.queue(object).declare()
     await sdk.queue(source).declare()
+    if (call === 'DeleteQueue') return
     const deadLetterTargetArn = `arn:aws:sqs:eu-west-1:000000000000:${object}`
     const Attributes = { RedrivePolicy: JSON.stringify({ deadLetterTargetArn, maxReceiveCount: 1 }) }
     await sqs.setQueueAttributes({ QueueUrl: `http://127.0.0.1/1/${source}`, Attributes })
@@ -53,7 +54,7 @@ it.each(rows)('$protocol: $call', async ({ protocol, call, requirements }) => {
   const [setups, run] = protocols[protocol]![call]!
   const { root } = scene
   const names = namesOf(`shop.anna.n${++runs}x`)
-  if (setups.length > 0) await createdForAws[protocol]?.(root, names)
+  if (setups.length > 0) await createdForAws[protocol]?.(root, names, call)
   for (const setup of setups) await setup(root, names)
   const errorOf = (clients: Clients, names: Names) =>
     run(clients, names, root).then(
