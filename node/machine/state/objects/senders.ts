@@ -2,7 +2,7 @@
  * The principals with claims that have sent messages, by their sessions. A message's id names its session, so a customer
  * can follow its job also after that session has ended, as after the reload of a page.
  */
-import { limits } from '../../../wire/limits.ts'
+import { limits } from '../../../../wire/limits.ts'
 
 /** The principal of a session that exists, or of an ended one that `Senders` still has. */
 export function senderOf(
