@@ -1,3 +1,4 @@
+/** Counters by name, mostly of what each user has toward its quotas. */
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 
 /** A counter for each name. The empty name is not counted, and a count of 0 takes no memory. */

@@ -1,4 +1,3 @@
-import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { principalFor } from '../../../node/auth/principal.ts'
 import { topicProblem } from '../../../wire/model/names.ts'
@@ -11,8 +10,9 @@ import {
   resolvePermissions,
 } from '../../../wire/model/permissions/placeholders.ts'
 import { placeholdersOf, userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { fc } from '../../support/property.ts'
 
-const SEEDED = { seed: 115, numRuns: 3_000 }
+const RUNS = { numRuns: 3_000 }
 const principalOf = (claims: Record<string, unknown>, names = ['sub'], issuer = 'corp') =>
   principalFor('customer', names, { issuer, claims })
 
@@ -45,7 +45,7 @@ it("lets no claim's value reach the names of another value", () => {
       expect(a!.principal).not.toBe(b!.principal)
       if (a!.own && b!.own) expect(sharesNames(a!.own, b!.own)).toBe(false)
     }),
-    SEEDED,
+    RUNS,
   )
 })
 
@@ -57,7 +57,7 @@ it('gives an escaped pattern the meaning that it had without placeholders', () =
       expect(placeholderProblem(escaped)).toBeUndefined()
       expect(resolvePermissions({ rights: { read: [escaped] } }, 'customer sub=ann').rights.read).toEqual([pattern])
     }),
-    SEEDED,
+    RUNS,
   )
 })
 
