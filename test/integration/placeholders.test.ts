@@ -62,6 +62,7 @@ it('lets a customer follow only the jobs that it has sent, also in a later sessi
   const refusesBob = async () => {
     for (const method of ['status', 'result', 'get', 'flowOf'] as const)
       await expect(orders(bob)[method](id), method).rejects.toMatchObject(forbidden)
+    await expect(orders(bob).watch(id).next()).rejects.toMatchObject(forbidden)
     expect(await orders(bob).status({ dedupId: 'first' })).toEqual({ state: 'unknown' })
   }
   expect(await orders(again).status(id)).toMatchObject({ state: 'waiting', id })
@@ -76,6 +77,7 @@ it('lets a customer follow only the jobs that it has sent, also in a later sessi
 
   await orders(root).consume(({ body }) => (body === 'ok' ? 'shipped' : Promise.reject(new Error('sold out'))))
   expect(await orders(again).result(id)).toBe('shipped')
+  expect((await orders(again).watch(id).next()).value).toMatchObject({ state: 'completed', result: 'shipped' })
   expect(await orders(again).status({ dedupId: 'first' })).toMatchObject({ state: 'completed', id })
   await expect(orders(again).result(failing.id)).rejects.toMatchObject({ code: 'Remote' })
   await refusesBob()

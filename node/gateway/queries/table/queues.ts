@@ -165,7 +165,7 @@ export const queueQueries = {
   },
   jobChange: {
     parse: { message: strict.message, waitMs: count, isRepeated: flag, state: text, attempt: count, revision: count },
-    permission: readsMessages,
+    permission: readsOrFollows,
     audit: deniedReads,
     isSerial: true,
     beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
