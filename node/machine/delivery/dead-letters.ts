@@ -145,10 +145,13 @@ export function makeDeadLetters(
     let named = route === undefined ? deadLetterQueue(state, queue, reason, ignoresSetting) : fallback
     // A flow's parent with an incomplete child must not return to its own queue through a dead-letter cycle.
     if (job?.continues === false && job.queueName === named?.name && hasIncompleteChild(job)) named = fallback
+    // A parent that has waited in the default dead-letter queue has nowhere else to go. It stays, and leaves its flow.
+    const stays = child !== undefined && queue === fallback && state.rules.keepsFailedMessages
+    if (stays) named = fallback
     const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
     const targets =
       to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata, isOfSdk)
-    if (route === undefined) finishJobs(state, queue, range, reason, targets.queues[0])
+    if (route === undefined) finishJobs(state, queue, range, reason, stays ? undefined : targets.queues[0])
     if (targets.queues.length + targets.streams.length === 0) return
     state.totals.joined += range.count * targets.queues.length
     enqueueDead(context, queue, targets, range, metadata)

@@ -295,3 +295,11 @@ it.each([
   complete(client.consume('other').consumer, 1, 1, 5)
   expect(results()).toMatchObject([result])
 })
+
+it('keeps a parent that waits in the default dead-letter queue when its child fails', () => {
+  const { world, client, stats } = flowScene()
+  world.apply(flowFrame(client, DEAD_LETTERS, ['children']))
+  client.settle(client.receive('children').consumer, 1, 1, 'rejected')
+  world.finish()
+  expect(stats(DEAD_LETTERS).ready).toBe(2)
+})
