@@ -100,7 +100,15 @@ export type {
 } from '../wire/model/queue-settings.ts'
 export type { QueueFigures, QueueStats, RedriveStats } from '../wire/model/queue-stats.ts'
 export type { MessageState } from '../wire/model/queued-message.ts'
-export type { Quota, QuotaChanges, QuotaUsage, UsageLocation, UserQuotas, UserUsage } from '../wire/model/quotas.ts'
+export type {
+  IdentityQuota,
+  Quota,
+  QuotaChanges,
+  QuotaUsage,
+  UsageLocation,
+  UserQuotas,
+  UserUsage,
+} from '../wire/model/quotas.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { Admin, ConsumerGroupsOptions } from './admin/admin.ts'

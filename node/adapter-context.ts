@@ -71,6 +71,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       const login = { user: session.user.name, password: secret, isAnonymous: false }
       return session.login.renew(credentialsOf(access, login, session.socket.address))
     },
+    throttleOf: (session) => gateway.session(session)?.throttle,
     isAttached: (session) => gateway.session(session) !== undefined,
     auditOf: (session) => gateway.session(session)?.audit,
     countRefused: (code, count) => gateway.traffic.countRefused(code, count),

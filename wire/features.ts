@@ -23,4 +23,6 @@ export const featureVersions = {
   addresses: 10,
   /** The query `jobChange`, for `queue.watch`. */
   jobWatches: 10,
+  /** Quotas for each identity of a user, such as those on rates. */
+  identityQuotas: 10,
 } as const satisfies Record<string, number>

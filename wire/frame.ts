@@ -57,6 +57,7 @@ export const FrameKind = {
   heard: 81,
   feedback: 82,
   leader: 83,
+  rates: 84,
   // Both sides send heartbeats, to show that the connection is alive.
   heartbeat: 96,
 } as const

@@ -92,6 +92,8 @@ export const limits = {
   sessionsMax: 100_000,
   /** A user may exceed the quota `connections` by this many disconnected sessions that wait for a reconnect. */
   sessionsBeyondQuotaMax: 1_000,
+  /** An identity may exceed `connectionsPerIdentity` by as many disconnected sessions again, but at least by this many. */
+  identitySessionsBeyondQuotaMin: 20,
   queuesMax: 100_000,
   /** The most exclusive queues of one session. Before machine version 5 the limit is lower. */
   exclusiveQueuesPerSessionMax: 20_000,

@@ -15,7 +15,7 @@ import {
   type UserRights,
 } from '../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
-import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
+import { ALL_QUOTAS, IDENTITY_QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -61,8 +61,8 @@ export interface UserChanges {
    */
   readonly denied?: DeniedPatterns | undefined
   /**
-   * The most that the user may have of each shared resource, such as queues and connections. Null removes a quota.
-   * Default: no limit.
+   * The most that the user may have of each shared resource, such as queues and connections, and the limits for each
+   * of its identities, such as `messagesPerSecond`. Null removes a quota. Default: no limit.
    */
   readonly quotas?: QuotaChanges | undefined
 }
@@ -73,7 +73,7 @@ type Limits = Pick<UserChanges, 'accessKeys' | 'trust' | 'rights' | 'denied' | '
 function checkPermissions({ accessKeys, trust, rights, denied, quotas }: Limits): void {
   rejectUnknown('rights', rights, PERMISSIONS)
   rejectUnknown('denied', denied, Object.keys(patternPermissions))
-  rejectUnknown('quotas', quotas, QUOTAS)
+  rejectUnknown('quotas', quotas, ALL_QUOTAS)
   if (accessKeys !== undefined && (typeof accessKeys !== 'object' || Array.isArray(accessKeys))) {
     throw new MeshError('Validation', 'accessKeys must be an object that maps ids to true or null')
   }
@@ -124,6 +124,17 @@ export async function untilPlaceholdersApply(
   await machineVersion.until(featureVersions.placeholders, 'placeholders in permissions', timeoutMs, signal)
 }
 
+/** Waits until the cluster's machine version knows the quotas that these users get. */
+export async function untilQuotasApply(
+  { machineVersion }: Session,
+  users: readonly Pick<UserChanges, 'quotas'>[],
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (!users.some(({ quotas }) => IDENTITY_QUOTAS.some((quota) => quotas?.[quota] !== undefined))) return
+  await machineVersion.until(featureVersions.identityQuotas, 'a quota for each identity', timeoutMs, signal)
+}
+
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
   const signal = rejectUnknown('users', options)
   return (await session.requests.query('users', { consistent: true }, { signal })).users
@@ -160,6 +171,7 @@ export async function setUser(
   const signal = rejectUnknown('setUser', options)
   await untilRulesApply(session, Object.keys(defined(trust ?? {})), settings.publishTimeoutMs, signal)
   await untilPlaceholdersApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
+  await untilQuotasApply(session, [{ quotas }], settings.publishTimeoutMs, signal)
   await preventLockout(session, changes, signal)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : session.requests.query(what, { secret }, { signal })

@@ -26,6 +26,7 @@ import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import { limits, outcomeFlow } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { meshErrorOf, unencodable } from '../base/errors.ts'
+import type { Pacer } from '../connection/pacer.ts'
 import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
@@ -90,6 +91,10 @@ function completeAppends(
   const { partition, offset, count } = result as Readonly<Record<string, number>>
   for (let i = 1; i < count!; i++)
     items[sequence - first + i]?.complete(sequence + i, undefined, { partition, offset: offset! + i })
+}
+
+function isAdmitted({ topic, message, builder, parts }: Outgoing, pacer: Pacer): boolean {
+  return pacer.admits(parts?.length ?? 1, builder?.length ?? topic.length + (message?.length ?? 0))
 }
 
 export class Sequencer {
@@ -227,11 +232,11 @@ export class Sequencer {
   }
 
   /**
-   * Sends as many waiting publishes and commands as the in-flight limits allow. The session must be attached.
-   * `isCopied` means that `send` keeps no reference to a large frame, whose buffer can then be reused once the frame
-   * has its outcomes.
+   * Sends as many waiting publishes and commands as the in-flight limits and `pacer` allow. The session must be
+   * attached. `isCopied` means that `send` keeps no reference to a large frame, whose buffer can then be reused once the
+   * frame has its outcomes.
    */
-  flush(send: (frame: Uint8Array) => void, isCopied = false): void {
+  flush(send: (frame: Uint8Array) => void, isCopied = false, pacer?: Pacer): void {
     if (this.#isProbing) {
       const oldest = this.#frames.first
       if (oldest !== undefined) return this.#sendAlone(oldest, send)
@@ -245,9 +250,10 @@ export class Sequencer {
       const item = this.#unsent.first
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
+      else if (pacer !== undefined && !isAdmitted(item, pacer)) return
       else if (item.builder !== undefined) this.#sendFrame(this.#transactionFrame(item, item.builder), send)
       else if (item.command !== undefined) this.#sendCommand(item, send)
-      else this.#sendFrame(this.#publishFrame(isCopied), send)
+      else this.#sendFrame(this.#publishFrame(isCopied, pacer), send)
     }
   }
 
@@ -401,7 +407,8 @@ export class Sequencer {
     item.complete(sequence, error, undefined)
   }
 
-  #publishFrame(isCopied: boolean): SentFrame {
+  /** `pacer` has already admitted the first message. */
+  #publishFrame(isCopied: boolean, pacer: Pacer | undefined): SentFrame {
     const builder = new PublishFrameBuilder()
     const items: Outgoing[] = []
     const capacity = this.#window - this.#inFlight
@@ -409,6 +416,7 @@ export class Sequencer {
       if (!item.isOver) {
         if (item.command !== undefined || item.builder !== undefined || !builder.fits(item.topic, item.message!.length))
           break
+        if (pacer !== undefined && items.length > 0 && !isAdmitted(item, pacer)) break
         builder.add(item.topic, item.message!, item.attributes)
         item.message = undefined
         items.push(item)

@@ -35,7 +35,8 @@ export interface SessionContext {
    */
   scheduleFlush(isUrgent?: boolean): number
   sendNow(): void
-  problem(): Problem
+  /** `isUnsent` is true for a call that the client has not sent yet. */
+  problem(isUnsent?: boolean): Problem
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result>
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
   allowUnawaited<T>(what: string, promise: Promise<T>): Promise<T>

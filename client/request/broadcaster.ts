@@ -13,6 +13,7 @@ import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
 import { callersTrace, runIsolated, Tasks } from '../base/handler-context.ts'
+import type { Pacer } from '../connection/pacer.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import type { Message } from '../message/message.ts'
 import { RequestReplyMessage } from '../message/request-reply-message.ts'
@@ -197,10 +198,14 @@ export class Broadcaster {
   }
 
   /** Only allowed while attached. */
-  flush(send: (frame: Uint8Array) => void): void {
+  flush(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
     if (this.#unsent.length === 0) return
     const calls = this.#unsent.filter((call) => this.#calls.get(call.row[1]) === call)
-    this.#unsent = []
+    const refused =
+      pacer === undefined
+        ? -1
+        : calls.findIndex(({ row }) => !pacer.admits(1, row[0] === 'send' ? row[2].length + row[3].length : 0))
+    this.#unsent = refused < 0 ? [] : calls.splice(refused)
     for (const call of calls) call.isSent = true
     const rows = calls.map(({ row }) => row)
     for (const part of splitIntoFrames(rows, broadcastRowBytes)) send(encodeRowFrame(FrameKind.broadcast, part))

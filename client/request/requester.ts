@@ -34,6 +34,7 @@ import { callersRequest, callersTrace, type ParentRequest } from '../base/handle
 import { flag, positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { thrownError } from '../base/serialize-error.ts'
+import type { Pacer } from '../connection/pacer.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import type { Message } from '../message/message.ts'
 import { RequestReplyMessage } from '../message/request-reply-message.ts'
@@ -271,7 +272,7 @@ export class Requester {
   }
 
   /** Only allowed while attached. */
-  flush(send: (frame: Uint8Array) => void): void {
+  flush(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
     this.#earlyCount = EARLY_REQUESTS
     // Feedback is not held back, since a stream that the client waits for needs its credit.
     if (this.#unsentFeedback.length > 0) {
@@ -282,16 +283,19 @@ export class Requester {
     const queries = this.#unsentQueries
     this.#unsentQueries = []
     for (const query of queries) {
+      const waiting = this.#waiting.get(query.id)
+      if (waiting === undefined) continue
+      const isCounted = !isLongPoll(query)
+      const isFull = isCounted && this.#openQueries.size >= OPEN_QUERIES_MAX
+      const isPaced = !isFull && query.what !== 'renewLogin' && pacer?.admits(1, 0) === false
       // Mark the query as sent even if the limit on open queries delays it. At its deadline it then fails with a
       // timeout, and not with a connection error.
-      if (!this.#markSent(query.id)) continue
-      if (!isLongPoll(query)) {
-        if (this.#openQueries.size >= OPEN_QUERIES_MAX) {
-          this.#unsentQueries.push(query)
-          continue
-        }
-        this.#openQueries.add(query.id)
+      waiting.isSent ||= !isPaced
+      if (isFull || isPaced) {
+        this.#unsentQueries.push(query)
+        continue
       }
+      if (isCounted) this.#openQueries.add(query.id)
       const frame = this.#encodeQuery(query)
       if (frame !== undefined) send(frame)
     }
@@ -309,6 +313,10 @@ export class Requester {
         const text = `${describe(waiting)}: the timeout passed before it could be sent`
         this.#reject(row[0], new MeshError('Timeout', text, { outcome: 'not-applied' }))
         continue
+      }
+      if (pacer?.admits(1, row[1].length + row[3].length) === false) {
+        this.#unsentRequests = requests.slice(requests.indexOf(row))
+        break
       }
       waiting.isSent = true
       pending.push(row[2] - leftMs < AGED_MS ? row : (row.with(2, leftMs) as unknown as RequestItem))
@@ -453,13 +461,6 @@ export class Requester {
     this.#context.scheduleFlush(isCredit)
   }
 
-  #markSent(number: number): boolean {
-    const waiting = this.#waiting.get(number)
-    if (waiting === undefined) return false
-    waiting.isSent = true
-    return true
-  }
-
   #reject(number: number, error: MeshError): void {
     const waiting = this.#take(number)
     if (waiting !== undefined) rejectWithCaller(waiting.resolve as (rejected: Promise<never>) => void, error)
@@ -487,7 +488,7 @@ export class Requester {
         earliestMs = Math.min(earliestMs, waiting.deadlineMs)
         continue
       }
-      const { code, message } = this.#context.problem()
+      const { code, message } = this.#context.problem(true)
       this.#cancel(number, (outcome) =>
         waiting.isSent
           ? new MeshError('Timeout', `${describe(waiting)}: no answer in time`, { outcome })

@@ -70,6 +70,7 @@ function Row({ connection }: { readonly connection: Connection }) {
     address,
     sockets = 1,
     ageMs,
+    isThrottled,
   } = connection
   const client = useClient()
   const may = useMay()
@@ -87,6 +88,11 @@ function Row({ connection }: { readonly connection: Connection }) {
       <td class="name">
         {name === '' ? <span class="quiet">without a name</span> : name}
         {protocol !== undefined && <div class="quiet">{protocol + from}</div>}
+        {isThrottled && (
+          <span class="badge warning" title="A quota on its user's rates slows it down">
+            throttled
+          </span>
+        )}
       </td>
       <td class="name minor">
         {user}

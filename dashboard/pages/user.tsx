@@ -138,6 +138,8 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
 
 function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
   const set = QUOTAS.filter((quota) => quotas[quota] !== undefined)
+  // The quotas for each identity have no usage.
+  const used: typeof quotas = usage ?? {}
   return (
     <section>
       <h2>Quotas</h2>
@@ -147,8 +149,9 @@ function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
           <div key={quota}>
             <dt>{quotaLabels[quota]}</dt>
             <dd>
-              {[usage?.[quota] ?? 0, quotas[quota]!]
-                .map((each) => (quota.endsWith('Bytes') ? bytes(each) : count(each)))
+              {[used[quota], quotas[quota]]
+                .filter((each) => each !== undefined)
+                .map((each) => (/Bytes$|^bytes/.test(quota) ? bytes(each) : count(each)))
                 .join(' of ')}
             </dd>
           </div>

@@ -31,6 +31,10 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   redrives: 'Running moves and redrives',
   committedOffsets: 'Committed offsets',
   producers: 'Kafka producers',
+  messagesPerSecond: 'Messages per second, per identity',
+  bytesPerSecond: 'Bytes per second, per identity',
+  connectionsPerIdentity: 'Connections per identity',
+  privateQueuesPerIdentity: 'Private queues per identity',
 }
 export const QUOTAS = Object.keys(quotaLabels) as readonly (keyof UserQuotas)[]
 
@@ -53,7 +57,7 @@ export function QuotaFields({ quotas = {} }: { readonly quotas: UserQuotas | und
           <input
             name={quota}
             type="number"
-            min={0}
+            min={quota.endsWith('PerSecond') ? 1 : 0}
             step={1}
             placeholder="no limit"
             defaultValue={`${quotas[quota] ?? ''}`}

@@ -1,6 +1,7 @@
 /** Authenticates an HTTP request by a token (`Bearer`), by a user and a password (`Basic`), or by its certificate. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
+import { limits } from '../../wire/limits.ts'
 import type { Access, Credentials, User } from '../auth/access.ts'
 import { socketIdentity } from '../auth/identity.ts'
 import type { ProbeResult } from './source.ts'
@@ -8,6 +9,27 @@ import type { ProbeResult } from './source.ts'
 /** Rejects with MeshError: Unauthorized, Overloaded or NoQuorum. */
 export function callerOf(request: IncomingMessage, access: Access): Promise<User> {
   return access.authenticate(credentialsOf(request), request.socket.remoteAddress)
+}
+
+/**
+ * Counts a request and its announced body toward the quotas on rates. If the caller is over them, sets the header
+ * `Retry-After` and returns the error.
+ */
+export function checkRates(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { rateQuotas }: Access,
+  user: User,
+): MeshError | undefined {
+  const bytes = Math.min(Number(request.headers['content-length'] ?? 0), limits.messageBytesMax)
+  const refusal = rateQuotas.admit(user, 'messages', 1, bytes)
+  if (refusal !== undefined) response.setHeader('Retry-After', refusal.retryAfterSeconds)
+  else if (request.headers['transfer-encoding'] !== undefined) {
+    const { socket } = request
+    const before = socket.bytesRead - request.readableLength
+    request.once('close', () => rateQuotas.addBytes(user, socket.bytesRead - before))
+  }
+  return refusal?.toError('LimitExceeded')
 }
 
 export function hasCredentials({ headers, socket }: IncomingMessage): boolean {

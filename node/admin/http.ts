@@ -23,7 +23,7 @@ import { Access, actorOf, type User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import { send, sendError, sendJson, sendMeshError } from './answers.ts'
-import { callerOf, hasCredentials, rejectionFor, setChallenge } from './caller.ts'
+import { callerOf, checkRates, hasCredentials, rejectionFor, setChallenge } from './caller.ts'
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
 import { hashedStatusOf } from './hashed-status.ts'
@@ -100,6 +100,11 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       return sendError(response, 405, 'Validation', `${path} answers only ${methods.join(' and ')}`)
     }
     const serve = (user: User) => {
+      const excess = checkRates(request, response, access, user)
+      if (excess !== undefined) {
+        if (publishes) publisher.countRefused(excess.code)
+        return sendMeshError(response, excess)
+      }
       const requirePermission = (permission: Need, subject?: string) => {
         try {
           access.require(user, permission, subject)

@@ -249,6 +249,12 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
     'Client connections on this node, by state',
     Object.entries(clients).map(([state, count]) => [{ state }, count]),
   )
+  addCounters(
+    registry,
+    'meshmq_user_throttled_seconds_total',
+    "Seconds in which a quota on rates has slowed or refused a user's identities at this node",
+    Array.from(traffic.throttledSeconds ?? [], ([user, seconds]) => [{ user }, seconds]),
+  )
   addGauge(registry, 'meshmq_unsent_bytes', 'Bytes that clients of this node have not read yet', sendBudget.bytes)
   addGauge(
     registry,

@@ -267,6 +267,8 @@ export interface TrafficMetrics {
     /** Connections that read too slowly to get more deliveries. */
     readonly slow: number
   }
+  /** For each user with a quota on rates, the seconds in which its identities were throttled at this node. */
+  readonly throttledSeconds?: ReadonlyMap<string, number>
   /** The bytes that clients have not read yet, their budget, and the listeners that were disconnected for it. */
   readonly sendBudget: { readonly bytes: number; readonly bytesMax: number; readonly dropped: number }
 }

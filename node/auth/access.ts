@@ -19,6 +19,7 @@ import {
   type StreamNames,
 } from '../../wire/model/permissions/decisions.ts'
 import { refusalText } from '../../wire/model/permissions/refusals.ts'
+import type { UserQuotas } from '../../wire/model/quotas.ts'
 import { CERTIFICATE_ISSUER, type Identity } from '../../wire/model/trust.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { systemClock } from '../base/clock.ts'
@@ -30,6 +31,7 @@ import { InvalidToken, type Issuers } from './issuers.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
 import { principalFor } from './principal.ts'
+import { RateQuotas } from './rate-quotas.ts'
 import { deriveVerifiers, type ScramHash, type ScramVerifier, unmatchableVerifier, verifierIn } from './scram.ts'
 
 /** The maximum number of users whose verified passwords are cached. */
@@ -87,6 +89,7 @@ export interface KnownUser extends NamedPermissions {
   readonly trust: { has(rule: string): boolean }
   /** The claims that the user's placeholders name, sorted. */
   readonly claims: readonly string[]
+  readonly quotas: UserQuotas
 }
 
 /** Looks up the users of the cluster. The state machine implements it. */
@@ -133,6 +136,7 @@ const noUsers: UserDirectory = {
 }
 
 export class Access {
+  readonly rateQuotas: RateQuotas<User>
   readonly #tokens: readonly Buffer[]
   readonly #ownToken: Buffer | undefined
   readonly #options: AccessOptions
@@ -159,6 +163,7 @@ export class Access {
     this.#saltKey = options.secret || randomBytes(32)
     const { clock = systemClock, logger } = options
     this.#logins = new LoginThrottle(clock)
+    this.rateQuotas = new RateQuotas({ clock, quotasOf: (name) => this.#users.get(name)?.quotas, identityOf })
     this.#accessKeys = new AccessKeys(options.accessKeySecret)
     this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
@@ -470,6 +475,11 @@ export class Access {
 /** Who owns what the caller creates, and whose values fill the user's placeholders. */
 export function principalOf({ name, principal }: User): string {
   return principal ?? name
+}
+
+/** Names the caller for the quotas of each identity. All logins with a password, token or access key of a user are one. */
+export function identityOf({ name, identity, principal }: User): string {
+  return principal ?? (identity === undefined ? name : `${name} ${identity.issuer}:${identity.subject}`)
 }
 
 /** The fields of an audit line that say who acted. */

@@ -187,13 +187,14 @@ export class MemberQueries implements Members {
   #detailsOf(id: number): SocketDetails {
     const session = this.#options.gateway.session(id)
     if (session === undefined) return {}
-    const { socket, ageMs, user } = session
+    const { socket, ageMs, user, throttle } = session
     const [address] = addressesOf(socket)
     const [sockets, amqp] = [socket.sharedBy?.size, socket.amqp]
     return {
       protocol: protocolOf(socket),
       ...(address && { address }),
       ...(user.identity && { identity: describeIdentity(user.identity) }),
+      ...(throttle.isThrottled && { isThrottled: true }),
       ...(sockets !== undefined && { sockets }),
       ...(amqp && { amqp }),
       ageMs,

@@ -405,10 +405,11 @@ function progressOf({ matchIndex, lagEntries, mode, doubt }: PeerStatus): Member
   return { matchIndex, lagEntries, mode, doubt }
 }
 
-function trafficMetrics({ congested, connections, sendBudget, sessions, traffic }: Gateway): TrafficMetrics {
+function trafficMetrics(gateway: Gateway): TrafficMetrics {
+  const { congested, connections, sendBudget, sessions, throttledSeconds, traffic } = gateway
   const { received, confirmed, refused, deadLettered } = traffic
   const clients = { serving: sessions - congested, joining: Math.max(0, connections - sessions), slow: congested }
-  return { received, confirmed, refused, deadLettered, clients, sendBudget }
+  return { received, confirmed, refused, deadLettered, clients, sendBudget, throttledSeconds }
 }
 
 function linkSource(machine: Machine, gateway: Gateway, nowMs: number): NonNullable<StateMetrics['links']> {

@@ -6,6 +6,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
+import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import {
   type FeedbackItem,
   type NoReply,
@@ -16,6 +17,7 @@ import {
 import { decodeRowFrame, isRows } from '../../wire/frames/rows.ts'
 import { decodeSessionFrame, type Leave } from '../../wire/frames/session.ts'
 import { isCount } from '../../wire/guards.ts'
+import { limits } from '../../wire/limits.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
 /**
@@ -24,6 +26,20 @@ import { truncate } from '../../wire/values/truncate.ts'
  */
 const TOKEN_CHARS_MAX = 256
 const ERROR_CHARS_MAX = 4_096
+
+/**
+ * The size limit of all client frames except publishes. It has room for the largest request-reply message plus the
+ * frame's other fields.
+ */
+const SMALL_FRAME_BYTES_MAX = limits.smallFrameBytesMax + 64 * 1024
+
+export function checkFrameSize(frame: Uint8Array): void {
+  if (frame.length > SMALL_FRAME_BYTES_MAX && !isPublishKind(frame[0])) throw tooLarge()
+}
+
+export function tooLarge(): MeshError {
+  return new MeshError('PayloadTooLarge', 'the frame is above the size limit')
+}
 
 export function readLeave(frame: Uint8Array): Leave {
   const leave = readValue(frame)

@@ -14,7 +14,8 @@ import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import { Protocol } from '../../wire/model/protocol-defaults.ts'
-import { type Access, type Credentials, principalOf, type User } from '../auth/access.ts'
+import { type Access, type Credentials, identityOf, principalOf, type User } from '../auth/access.ts'
+import { digestToken } from '../auth/passwords.ts'
 import { every, nextTick } from '../base/clock.ts'
 import { SendBudget } from '../base/send-budget.ts'
 import { StallWatch } from '../base/stall-watch.ts'
@@ -138,6 +139,10 @@ export class Gateway implements ClientEffects {
     return this.#options.access.failedLogins
   }
 
+  get throttledSeconds(): ReadonlyMap<string, number> {
+    return this.#options.access.rateQuotas.throttledSeconds
+  }
+
   get sessions(): number {
     return this.#sessions.size
   }
@@ -213,6 +218,9 @@ export class Gateway implements ClientEffects {
     if (this.#helloBytes + bytes > HELLO_BYTES_MAX) {
       return fault(socket, 'Overloaded', 'too many clients are waiting for their sessions')
     }
+    // Each handshake is an entry in the log.
+    const refusal = this.#options.access.rateQuotas.admit(handshake.user, 'upkeep', 1, bytes)
+    if (refusal !== undefined) return fault(socket, 'Overloaded', refusal.message)
     this.#attach(handshake)
   }
 
@@ -293,7 +301,7 @@ export class Gateway implements ClientEffects {
    */
   throttle(isFull: boolean): void {
     this.#isFull = isFull
-    for (const { socket } of this.#sessions.values()) isFull ? socket.pause() : socket.resume()
+    for (const { input } of this.#sessions.values()) input.setRouterFull(isFull)
   }
 
   perform(effect: Effect): void {
@@ -383,9 +391,12 @@ export class Gateway implements ClientEffects {
     this.#checkPending()
   }
 
-  /** After a change of users, disconnects the clients whose credentials are no longer valid. */
+  /** After a change of users, disconnects the clients whose credentials are no longer valid, and applies new quotas. */
   #checkLogins(): void {
-    for (const { login } of this.#sessions.values()) login.check()
+    for (const { login, input, socket } of this.#sessions.values()) {
+      login.check()
+      if (socket.open) input.updateRates()
+    }
   }
 
   #audit(effect: Extract<Effect, { type: 'audited' }>): void {
@@ -426,9 +437,25 @@ export class Gateway implements ClientEffects {
     const of = { ...(user !== '' && { user }), ...(identity !== undefined && { trusted: true }) }
     const { protocol = Protocol.sdk } = handshake.socket
     const local = handshake.socket.isLocal === true && { isLocal: true }
+    // A subject may be long, so the state keeps a digest.
+    const holder = identityOf(handshake.user) !== user && {
+      identity: digestToken(identityOf(handshake.user)).slice(0, 32),
+    }
     const command: NodeCommand =
       session === undefined
-        ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, protocol, ...of, ...local }
+        ? {
+            type: 'openSession',
+            ...boot,
+            nonce,
+            connection,
+            leaseMs,
+            detachGraceMs,
+            name,
+            protocol,
+            ...of,
+            ...local,
+            ...holder,
+          }
         : { type: 'attach', ...boot, nonce, session, connection, held, ...of }
     replica.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(replica.id.id, command))
   }
@@ -455,14 +482,15 @@ export class Gateway implements ClientEffects {
     if (current !== undefined) disconnect(current, 'the session moved to another connection')
     this.#sessions.set(session, client)
     router.open(session, epoch)
-    socket.receive = (frame) => client.receive(frame)
+    socket.receive = (frame) => client.input.receive(frame)
     socket.onClose(() => {
       // Do not detach a session that the state machine has already detached. A second `detach` command would produce no
       // effect, and the router would wait for that effect forever.
       if (this.#sessions.get(session) === client) this.#detach(effect.to, client.login.isRevoked, socket.wasSilent)
     })
-    if (this.#isFull) socket.pause()
+    if (this.#isFull) client.input.setRouterFull(true)
     const { expiresInMs } = client.login
+    const { rates } = client.throttle
     const cluster = clusterLabel(replica.membership?.clusterId ?? '')
     socket.send(
       encodeSessionFrame(FrameKind.welcome, {
@@ -479,6 +507,7 @@ export class Gateway implements ClientEffects {
         clockMs: replica.wallNow(),
         ...(ticket === undefined ? {} : { ticket }),
         ...(expiresInMs === undefined ? {} : { expiresInMs }),
+        ...(rates !== undefined && socket.protocol === undefined && { rates }),
       }),
     )
     // Check the login again, since the user may have been changed or deleted between the hello and the attachment.
@@ -580,6 +609,7 @@ export class Gateway implements ClientEffects {
     this.sendHeartbeats()
     if (this.#isFull) this.#breakDeadlock()
     this.#options.bodies.dropUnused()
+    this.#options.access.rateQuotas.sweep()
   }
 
   /**

@@ -49,6 +49,7 @@ class Users implements UserDirectory {
       name,
       password: hash,
       scram: '',
+      quotas: {},
       tokens: digests,
       accessKeys: new Set(),
       claims: [],

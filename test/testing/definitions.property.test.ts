@@ -101,7 +101,11 @@ const user = (name: string) =>
         observe: fc.boolean(),
       }),
       denied: partial({ publish: patterns }),
-      quotas: partial({ queues: one(0, 5, null) }),
+      quotas: partial({
+        queues: one(0, 5, null),
+        messagesPerSecond: one(1, 20, null),
+        connectionsPerIdentity: one(3, null),
+      }),
       metadata: partial({ 'a.tag': one('x', 'y') }),
     }),
   )

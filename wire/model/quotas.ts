@@ -74,14 +74,32 @@ export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 export const FIRST_QUOTAS = QUOTAS.slice(0, QUOTAS.indexOf('diskBytes'))
 export const LATER_QUOTAS = QUOTAS.slice(FIRST_QUOTAS.length)
 
-export function isSizeQuota(quota: Quota): boolean {
-  return quota.endsWith('Bytes')
+/** The quotas that apply to each identity of a user. They exist since machine version 10. Never reorder them. */
+const identityQuotaNouns = {
+  /** The messages, requests, broadcasts and commands that an identity may send to each node. */
+  messagesPerSecond: 'messages per second',
+  /** The bytes that an identity may send to each node. */
+  bytesPerSecond: 'bytes per second',
+  /** An identity's connections to all nodes together. */
+  connectionsPerIdentity: 'connections per identity',
+  /** The exclusive queues of an identity's connections, those of subscriptions without a `queue` included. */
+  privateQueuesPerIdentity: 'private queues per identity',
+} as const
+
+/** The name of a quota that applies to each identity of a user. */
+export type IdentityQuota = keyof typeof identityQuotaNouns
+export const IDENTITY_QUOTAS = Object.keys(identityQuotaNouns) as readonly IdentityQuota[]
+export const allQuotaNouns = { ...quotaNouns, ...identityQuotaNouns }
+export const ALL_QUOTAS = [...QUOTAS, ...IDENTITY_QUOTAS]
+
+export function isSizeQuota(quota: Quota | IdentityQuota): boolean {
+  return quota.endsWith('Bytes') || quota === 'bytesPerSecond'
 }
 
 /** The limits of a user. A quota that is absent does not apply. */
-export type UserQuotas = { readonly [Q in Quota]?: number }
+export type UserQuotas = { readonly [Q in Quota | IdentityQuota]?: number }
 /** Changes of a user's quotas. Null removes a quota. */
-export type QuotaChanges = { readonly [Q in Quota]?: number | null | undefined }
+export type QuotaChanges = { readonly [Q in Quota | IdentityQuota]?: number | null | undefined }
 /** How much a user currently has of each resource that a quota can limit. */
 export type QuotaUsage = { readonly [Q in Quota]: number }
 
@@ -117,18 +135,22 @@ export interface UserUsage {
   readonly user: string
   /** The quotas that are set, each with its limit and its use. */
   readonly quotas: readonly { readonly quota: Quota; readonly limit: number; readonly used: number }[]
+  /** The quotas that are set for each identity of the user. Absent if there are none. */
+  readonly identityQuotas?: readonly { readonly quota: IdentityQuota; readonly limit: number }[]
   /** Where the user's messages are, the most bytes first. */
   readonly locations: readonly UsageLocation[]
 }
 
-export function quotaProblem(quota: string, value: unknown, known = QUOTAS): string | undefined {
-  if (!known.includes(quota as Quota)) return `there is no such quota; there are ${known.join(', ')}`
-  if (value === null || (Number.isSafeInteger(value) && (value as number) >= 0)) return undefined
-  return `the quota '${quota}' must be a whole number from 0 on, or null for no limit`
+export function quotaProblem(quota: string, value: unknown, known: readonly string[] = ALL_QUOTAS): string | undefined {
+  if (!known.includes(quota)) return `there is no such quota; there are ${known.join(', ')}`
+  // At a rate of 0, a client would wait forever.
+  const least = quota.endsWith('PerSecond') ? 1 : 0
+  if (value === null || (Number.isSafeInteger(value) && (value as number) >= least)) return undefined
+  return `the quota '${quota}' must be a whole number from ${least} on, or null for no limit`
 }
 
-export function exceededQuota(user: string, quota: Quota, limit: number): string {
-  return `the user '${user}' would exceed its quota of ${limit} for ${quotaNouns[quota]}`
+export function exceededQuota(user: string, quota: Quota | IdentityQuota, limit: number): string {
+  return `the user '${user}' would exceed its quota of ${limit} for ${allQuotaNouns[quota]}`
 }
 
 /** Advice that is appended to the errors of the quotas `diskBytes` and `queuedMessages`, since machine version 7. */

@@ -20,7 +20,7 @@ import { untilSettingsApply } from '../../queue/setting-checks.ts'
 import { checkCron } from '../../schedule/check-cron.ts'
 import { untilPausesApply } from '../../schedule/schedules.ts'
 import type { Session } from '../../session.ts'
-import { preventLockout, untilPlaceholdersApply, untilRulesApply } from '../users.ts'
+import { preventLockout, untilPlaceholdersApply, untilQuotasApply, untilRulesApply } from '../users.ts'
 import { withClosedHosts } from './closed-hosts.ts'
 import {
   type Definitions,
@@ -117,6 +117,7 @@ async function prepare(
   await untilRulesApply(session, rules, settings.publishTimeoutMs, signal)
   if (given.schedules?.some(({ paused }) => paused)) await untilPausesApply(session, settings.publishTimeoutMs, signal)
   await untilPlaceholdersApply(session, given.users ?? [], settings.publishTimeoutMs, signal)
+  await untilQuotasApply(session, given.users ?? [], settings.publishTimeoutMs, signal)
   // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined

@@ -23,7 +23,7 @@ import { deniedProblem, permissionProblem } from '../../../wire/model/permission
 import { policyProblem, policyTargets } from '../../../wire/model/policies/policy.ts'
 import { protectedPatternProblem } from '../../../wire/model/protection.ts'
 import { type QueueSetting, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
-import { QUOTAS, quotaProblem } from '../../../wire/model/quotas.ts'
+import { ALL_QUOTAS, quotaProblem } from '../../../wire/model/quotas.ts'
 import { missedPolicies, scheduleDefinitionProblem } from '../../../wire/model/schedule.ts'
 import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
 import { trustProblem } from '../../../wire/model/trust.ts'
@@ -195,7 +195,7 @@ const user = {
     ...each(Object.keys(plainPermissions), boolean),
   }),
   denied: object(each(Object.keys(patternPermissions), entry(list(string), deniedProblem))),
-  quotas: object(each(QUOTAS, entry(or(integer, 'null'), quotaProblem))),
+  quotas: object(each(ALL_QUOTAS, entry(or(integer, 'null'), quotaProblem))),
   metadata: map(or(string, 'null')),
 }
 

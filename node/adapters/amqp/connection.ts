@@ -2,8 +2,8 @@
  * One AMQP connection: its negotiation, its channels, and its close. channel.ts implements the methods of a channel.
  *
  * Backpressure bounds the memory of each client. While the client does not read, its channels deliver nothing. While
- * too many of its bytes await a result from the cluster, or the cluster's disks are full, the node stops reading from
- * it.
+ * too many of its bytes await a result from the cluster, the cluster's disks are full, or it is over its quotas
+ * on rates, the node stops reading from it.
  */
 
 import type { Socket } from 'node:net'
@@ -13,6 +13,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { SocketDetails } from '../../../wire/model/management/member.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Namespace } from '../../../wire/model/virtual-host.ts'
+import type { Throttle, TrafficKind } from '../../auth/rate-quotas.ts'
 import { every } from '../../base/clock.ts'
 import { MemoryBudget } from '../../base/memory-budget.ts'
 import type { SendBudget } from '../../base/send-budget.ts'
@@ -53,6 +54,7 @@ const CRITICAL_CHANNELS_MAX = 16
  * only a failed write shows that the client is gone.
  */
 const PROBE_MS = 5_000
+const SETTLING: readonly (MethodName | undefined)[] = ['basic.ack', 'basic.nack', 'basic.reject']
 
 export interface ConnectionOptions {
   readonly clock: Clock
@@ -73,6 +75,7 @@ export interface ConnectionOptions {
   readonly connect: (login: Login, name: string) => Promise<Client>
   readonly isCertificateTrusted?: (() => Promise<boolean>) | undefined
   readonly userOf: (client: Client) => string | undefined
+  readonly throttleOf: (client: Client) => Throttle | undefined
   /** Replaces the provider's token with which the client has logged in. Rejects with MeshError. */
   readonly updateSecret: (client: Client, secret: string) => Promise<void>
 }
@@ -90,6 +93,7 @@ export class AmqpConnection {
   readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
   readonly #deletions: PendingDeletions = { count: 0 }
   #agreement: Agreement | undefined
+  #throttle: Throttle | undefined
   #heartbeats: Heartbeats | undefined
   #cancelTimer: () => void
   #cancelBlockedTimer = () => {}
@@ -207,6 +211,7 @@ export class AmqpConnection {
       agreed: (agreement) => {
         this.#cancelTimer()
         this.#agreement = agreement
+        this.#throttle = this.#options.throttleOf(agreement.client)
         void this.#watchClient(agreement.client)
       },
       failed: (error) => this.#fail(error, 'connection.start-ok'),
@@ -255,10 +260,22 @@ export class AmqpConnection {
     else if (this.#isCloseReceived || (channel === 0 && type === FrameType.heartbeat)) return true
     else if (channel === 0) this.#readControl(type, payload)
     else if (this.#mustWait(type, channel, payload)) return this.#leaveUnread(channel, payload)
+    else if (!this.#isWithinRates(type, payload)) return this.#awaitRates()
     else if (!this.#hasRoomFor(type, channel, payload)) return this.#awaitRoom()
     else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
     else this.#readChannel(type, channel, payload)
     return true
+  }
+
+  /** Only a method waits. A message that has begun may hold a part of the node's memory budget, so it is read to its end. */
+  #isWithinRates(type: number, payload: Uint8Array): boolean {
+    if (this.#throttle?.rates === undefined || type !== FrameType.method) return true
+    return this.#throttle.admits(trafficKindOf(type, payload), () => this.#stream.resume('rates'))
+  }
+
+  #awaitRates(): false {
+    this.#stream.pause('rates')
+    return false
   }
 
   /** Whether the node's budget of requests allows this frame. A message needs room only with its last frame. */
@@ -333,6 +350,8 @@ export class AmqpConnection {
   }
 
   #readChannel(type: number, number: number, payload: Uint8Array): void {
+    if (this.#throttle?.rates !== undefined)
+      this.#throttle.take(trafficKindOf(type, payload), Number(type === FrameType.method), payload.length)
     const frames = this.#channels.get(number) ?? this.#addChannel(number)
     if (frames === undefined) return
     const before = frames.unfinishedBytes
@@ -494,6 +513,10 @@ export class AmqpConnection {
     await Promise.all(channels.map((frames) => frames.drain()))
     await Promise.all(channels.map((frames) => frames.close()))
   }
+}
+
+function trafficKindOf(type: number, payload: Uint8Array): TrafficKind {
+  return type === FrameType.method && SETTLING.includes(nameOf(payload)) ? 'upkeep' : 'messages'
 }
 
 function isPublish(type: number, payload: Uint8Array): boolean {

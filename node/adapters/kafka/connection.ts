@@ -7,8 +7,10 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { TIMER_MS_MAX } from '../../../wire/limits.ts'
 import { socketIdentity } from '../../auth/identity.ts'
-import { systemClock } from '../../base/clock.ts'
+import type { Throttle, TrafficKind } from '../../auth/rate-quotas.ts'
+import { pause, systemClock } from '../../base/clock.ts'
 import { nextTurn } from '../../base/time-slice.ts'
 import { FramedSocket } from '../shared/framed-socket.ts'
 import { BudgetShare } from '../shared/request-budget.ts'
@@ -22,6 +24,7 @@ import { Code, ProtocolError } from './errors.ts'
 import { featuresOf } from './features.ts'
 import { apiKeys, handlers } from './handlers.ts'
 import { ConnectionLogin } from './login.ts'
+import { messagesIn, trafficKindOf } from './rates.ts'
 import type { Handler, RequestContext, Services } from './request-context.ts'
 
 const REQUEST_BYTES_MAX = 32 * 1024 * 1024
@@ -69,6 +72,7 @@ export class KafkaConnection {
   readonly #onError: (error: Error) => void
   readonly #stop = new AbortController()
   #raw: RawClient | undefined
+  #throttle: Throttle | undefined
   #batches: BatchSender | undefined
   #clientId = ''
   #clientSoftware = ''
@@ -99,6 +103,10 @@ export class KafkaConnection {
     this.#login = new ConnectionLogin(async (login) => {
       const client = await host.logIn(socket, login, `kafka ${this.#clientId}`.slice(0, 200))
       void this.#watch(client)
+      const throttle = host.throttleOf(RawClient.of(client).session)
+      // A login by certificate is part of the first request, which must not bypass the quotas.
+      if (this.#hasCertificate) await pause(systemClock, throttle?.take('messages', 0, 0) ?? 0, this.#stop.signal)
+      this.#throttle = throttle
       return client
     }, host)
     const frameLimits: FrameLimits = {
@@ -151,6 +159,7 @@ export class KafkaConnection {
       this.#socket.pause('busy')
       return false
     }
+    if (!this.#isWithinRates('messages')) return false
     if (!largeBodies.fits(bytes)) {
       this.#socket.pause('budget')
       largeBodies.onFreed(() => this.#socket.resume('budget'))
@@ -174,6 +183,7 @@ export class KafkaConnection {
       this.#socket.pause('unsent')
       return false
     }
+    if (this.#arrivingBytes === 0 && !this.#isWithinRates(trafficKindOf(key))) return false
     const countedBytes = WAITING_KEYS.includes(key) ? 0 : frame.length
     if (!this.#share.allows(this.#pendingBytes + countedBytes)) {
       this.#socket.pause('requests')
@@ -211,6 +221,25 @@ export class KafkaConnection {
     return true
   }
 
+  /**
+   * As in Kafka, the request that exceeds a quota is served, and its response says how long the next one must wait. If
+   * it waited itself, a large batch could time out at each attempt.
+   */
+  #isWithinRates(kind: TrafficKind): boolean {
+    if (this.#throttle?.rates === undefined || this.#throttle.admits(kind, () => this.#socket.resume('rates')))
+      return true
+    this.#socket.pause('rates')
+    return false
+  }
+
+  /** Counts a request toward the quotas on rates, and returns its throttle time. */
+  #count(request: DecodedRequest, bytes: number): number {
+    if (this.#throttle?.rates === undefined) return 0
+    const waitMs = this.#throttle.take(trafficKindOf(request.key), messagesIn(request), bytes)
+    if (waitMs > 0) this.#throttle.recordThrottled()
+    return Math.min(waitMs, TIMER_MS_MAX)
+  }
+
   #addPendingBytes(bytes: number): void {
     this.#pendingBytes += bytes
     this.#share.set(this.#pendingBytes)
@@ -239,8 +268,16 @@ export class KafkaConnection {
         await nextTurn(systemClock)
         await nextTurn(systemClock)
       }
+      const wasLoggedIn = this.#throttle !== undefined
+      let throttleTimeMs = this.#count(request, frame.length)
       const response = await this.#handle(request, isLarge, admitNext)
-      return response === undefined ? [] : await encodeResponse(request.name, request, response)
+      if (!wasLoggedIn) throttleTimeMs = this.#count(request, frame.length)
+      if (response === undefined) return []
+      return await encodeResponse(
+        request.name,
+        request,
+        throttleTimeMs > 0 ? { ...response, throttleTimeMs } : response,
+      )
     }
     const { key, version, correlationId } = request
     if (key !== apis.ApiVersions.key) throw new ProtocolError(`version ${version} of the API ${key} is not supported`)

@@ -121,6 +121,7 @@ export class RedisConnection implements Connection {
   /** The connection's part of the node's `heldBudget`. */
   #heldBytes = 0
   readonly #slice = new TimeSlice(systemClock)
+  readonly #afterThrottling = () => this.#readOn()
   #cancelTimer = () => {}
 
   constructor(socket: Socket, services: Services, id: number, backlogs: MemoryBudget) {
@@ -163,7 +164,10 @@ export class RedisConnection implements Connection {
         bytesMax: () => (this.login.isNeeded && !this.login.mayUseCertificate ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
         admits: (bytes) => this.#admits(bytes),
         // Do not parse further requests until a pending login has finished, since a login raises their size limit.
-        mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#activity !== 'idle'),
+        mustWait: () =>
+          this.#requests.isFull ||
+          (this.login.isNeeded && this.#activity !== 'idle') ||
+          this.login.throttle?.admits('messages', this.#afterThrottling) === false,
       },
       backlogs,
       sendBudget: host.sendBudget,
@@ -294,6 +298,7 @@ export class RedisConnection implements Connection {
       this.#large = 'waiting'
       this.#cancelTimer()
     }
+    this.login.throttle?.take('messages', 1, bytes)
     const command = this.services.commands.get(name)
     this.details.command = command && name
     if (this.#isAfterStall && command !== undefined && !command.flags?.includes('readonly'))

@@ -11,6 +11,7 @@ import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
 import { CERTIFICATE_ISSUER } from '../../../wire/model/trust.ts'
 import type { User } from '../../auth/access.ts'
 import { socketIdentity } from '../../auth/identity.ts'
+import type { Throttle } from '../../auth/rate-quotas.ts'
 import { systemClock } from '../../base/clock.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 import { errorOf, noLogin } from '../../redis-keyspace/base/errors.ts'
@@ -40,6 +41,8 @@ export const HTTP_WORDS = new Set(['POST', 'HOST:'])
 export const KEEP_ALIVE_MS = 300_000
 
 export class ConnectionLogin {
+  /** Applies the quotas on rates of the current login. */
+  throttle: Throttle | undefined
   readonly #host: AdapterHost
   readonly #socket: Socket
   readonly #isLoopback: boolean
@@ -237,6 +240,7 @@ export class ConnectionLogin {
     void this.#closeClient()
     this.#client = client
     this.#raw = RawClient.of(client)
+    this.throttle = this.#host.throttleOf(this.#raw.session)
     this.#remember(login, user)
     void this.#watch(client)
     return this.#raw

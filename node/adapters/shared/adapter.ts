@@ -13,6 +13,7 @@ import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
 import type { Identity } from '../../../wire/model/trust.ts'
 import type { Access, User } from '../../auth/access.ts'
+import type { Throttle } from '../../auth/rate-quotas.ts'
 import type { ScramHash, ScramVerifier } from '../../auth/scram.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { SendBudget } from '../../base/send-budget.ts'
@@ -111,7 +112,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** Checks the permissions for requests that bypass the log. The state machine checks all other requests. */
   readonly access: Pick<
     Access,
-    'authenticate' | 'claimsIdentity' | 'hasUsers' | 'isCurrent' | 'isOpen' | 'may' | 'permissionsOf'
+    'authenticate' | 'claimsIdentity' | 'hasUsers' | 'isCurrent' | 'isOpen' | 'may' | 'permissionsOf' | 'rateQuotas'
   >
   /** Waits until the node is ready, and resolves with whether a login with this identity alone can succeed. */
   readonly isTrusted: (identity: Identity) => Promise<boolean>
@@ -127,6 +128,11 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * for a token of another user, `NoQuorum` or `Overloaded` if it cannot be checked now, and `SessionLost`.
    */
   readonly renewLogin: (session: number, secret: string) => Promise<User>
+  /**
+   * Applies the quotas on rates to a session's connection. The gateway leaves that to the adapter, which can stop
+   * reading its socket. Undefined once the session is no longer attached to this node.
+   */
+  readonly throttleOf: (session: number) => Throttle | undefined
   readonly isAttached: (session: number) => boolean
   /** Returns undefined once the session is no longer attached to this node. */
   readonly auditOf: (session: number) => AdapterAudit | undefined

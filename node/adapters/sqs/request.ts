@@ -22,6 +22,8 @@ import type { ResponseBudget } from './response-budget.ts'
 import { certificateAt, isCertificatePath } from './topics/signer.ts'
 
 const TARGET_PREFIX = 'AmazonSQS.'
+/** The actions of consumers, which do not count as messages toward the quotas on rates. */
+const CONSUMING = /^(ReceiveMessage|DeleteMessage|ChangeMessageVisibility)/
 /** A request in progress exists as text and as parsed values, besides its bytes. */
 const COPIES = 2
 /** A response above this length is moved out of the heap, since its client may be slow to read it. */
@@ -50,6 +52,7 @@ export class PendingRequest {
   #type: string
   #service: ServiceName = 'sqs'
   #action = ''
+  #bodyBytes = 0
   readonly #signal: AbortSignal
   readonly #share: BudgetShare
 
@@ -76,6 +79,7 @@ export class PendingRequest {
       if (host.stallWatch.isRecent) await host.stallWatch.check(this.#request.socket)
       const run = (body: Buffer) => {
         caller.verify(body)
+        this.#bodyBytes = body.length
         return this.#share.acquire(COPIES * body.length)?.then(() => this.#run(caller, body)) ?? this.#run(caller, body)
       }
       const arrived = arrivedBody(this.#request)
@@ -133,6 +137,7 @@ export class PendingRequest {
     encode: (result: object) => string,
   ): Promise<Response['body']> {
     const { host, clients, responses } = this.#context
+    this.#checkRates(user, input)
     // A long poll must not hold a part of the budget.
     if (this.#action === 'ReceiveMessage') this.#share.set(0)
     const pooled = clients.get(accessKeyId)
@@ -150,6 +155,14 @@ export class PendingRequest {
     if (finishing !== undefined) await finishing
     if (isSent) return body
     throw new MeshError('Overloaded', "the node holds too many responses that this user's clients have not read yet")
+  }
+
+  #checkRates(name: string, input: unknown): void {
+    const kind = CONSUMING.test(this.#action) ? 'upkeep' : 'messages'
+    const { Entries, PublishBatchRequestEntries } = input as Readonly<Record<string, readonly unknown[] | undefined>>
+    const messages = (kind === 'messages' && (Entries ?? PublishBatchRequestEntries)?.length) || 1
+    const refusal = this.#context.host.access.rateQuotas.admit({ name, kind: 'user' }, kind, messages, this.#bodyBytes)
+    if (refusal !== undefined) throw refusal.toError('Overloaded')
   }
 
   get #baseUrl(): string {

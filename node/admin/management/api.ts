@@ -9,6 +9,7 @@ import { setTimeout } from 'node:timers/promises'
 import { principalOf } from '../../auth/access.ts'
 import { systemClock } from '../../base/clock.ts'
 import { hasClosed } from '../../base/stall-watch.ts'
+import { checkRates } from '../caller.ts'
 import { columnsOf } from './columns.ts'
 import { ApiError, notAuthenticated, notFound, unavailable } from './errors.ts'
 import { readJson, sendReply } from './forward.ts'
@@ -74,6 +75,8 @@ export class ManagementApi {
     const { socket } = request
     const local = { host: socket.localAddress ?? '', port: socket.localPort ?? 0 }
     const { user, credentials } = await logIn(this.#node, request)
+    const excess = checkRates(request, response, this.#node.access, user)
+    if (excess !== undefined) throw new ApiError(429, { error: 'too_many_requests', reason: excess.message })
     const query = url.searchParams
     const select = columnsOf(query)
     const answer = async () => {

@@ -50,6 +50,7 @@ async function listConnections(options: ConnectionsOptions): Promise<void> {
   if (options.json) return printJson(connections)
   if (connections.length === 0) return printLine('no connections')
   const hasIdentities = connections.some(({ identity }) => identity !== undefined)
+  const hasThrottled = connections.some(({ isThrottled }) => isThrottled)
   const rows = connections.map(({ client, user, node, consumers, listeners, unsettled, session, ...socket }) => {
     const { protocol = '-', address = '-', identity = '-', ageMs } = socket
     const age = ageMs === undefined ? '-' : formatDuration(ageMs - (ageMs % 1_000))
@@ -65,7 +66,11 @@ async function listConnections(options: ConnectionsOptions): Promise<void> {
       address,
       age,
     ]
-    return hasIdentities ? [...cells, identity] : cells
+    return [
+      ...cells,
+      ...(hasThrottled ? [socket.isThrottled ? 'yes' : 'no'] : []),
+      ...(hasIdentities ? [identity] : []),
+    ]
   })
   const header = [
     'CLIENT',
@@ -78,6 +83,7 @@ async function listConnections(options: ConnectionsOptions): Promise<void> {
     'PROTOCOL',
     'ADDRESS',
     'AGE',
+    ...(hasThrottled ? ['THROTTLED'] : []),
   ]
   await printTable(hasIdentities ? [...header, 'IDENTITY'] : header, rows, ['CLIENT', 'ADDRESS'])
 }

@@ -1,7 +1,7 @@
 /** `meshmq usage`: shows a user's quotas, and the queues and streams that hold its messages. */
 import type { Command } from 'commander'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
-import { isSizeQuota, type UsageLocation, type UserUsage } from '../../../wire/model/quotas.ts'
+import { isSizeQuota, type UsageLocation, type UserQuotas, type UserUsage } from '../../../wire/model/quotas.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { approximateSize } from '../io/size.ts'
@@ -19,17 +19,18 @@ export function addUsageCommand(program: Command): void {
 async function showUsage(user: string | undefined, options: SessionOptions & { readonly json?: boolean }) {
   const usage = await withClient(options, (client) => client.usage({ user }))
   if (options.json) return printJson(usage)
-  if (usage.quotas.length === 0) await printLine(`the user '${usage.user}' has no quotas`)
-  else await printTable(['QUOTA', 'USED', 'LIMIT'], usage.quotas.map(quotaRow))
+  const quotas = [...usage.quotas, ...(usage.identityQuotas ?? [])]
+  if (quotas.length === 0) await printLine(`the user '${usage.user}' has no quotas`)
+  else await printTable(['QUOTA', 'USED', 'LIMIT'], quotas.map(quotaRow))
   if (usage.locations.length === 0) return
   await printLine('')
   await printTable(['KIND', 'NAME', 'BYTES', 'QUEUED'], usage.locations.map(locationRow))
   for (const hint of hintsFor(usage)) printNote(hint)
 }
 
-function quotaRow({ quota, used, limit }: UserUsage['quotas'][number]): string[] {
+function quotaRow({ quota, used, limit }: { quota: keyof UserQuotas; used?: number; limit: number }): string[] {
   const format = isSizeQuota(quota) ? approximateSize : String
-  return [quota, format(used), format(limit)]
+  return [quota, used === undefined ? '-' : format(used), format(limit)]
 }
 
 function locationRow(location: UsageLocation): string[] {

@@ -14,7 +14,13 @@ import {
   plainPermissions,
 } from '../../../wire/model/permissions/types.ts'
 import { permissionProblem } from '../../../wire/model/permissions/validation.ts'
-import { isSizeQuota, QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
+import {
+  ALL_QUOTAS,
+  allQuotaNouns,
+  isSizeQuota,
+  type QuotaChanges,
+  type UserQuotas,
+} from '../../../wire/model/quotas.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
@@ -29,7 +35,7 @@ const TOKEN_BYTES = 32
 type PermissionOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
 
 /** `none` removes a quota. It stands for null, which commander does not accept from a parser. */
-type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
+type QuotaOptions = { readonly [Q in keyof UserQuotas as `max${Capitalize<Q>}`]?: number | 'none' }
 
 const quotaFlags = {
   queues: ['--max-queues', 'maxQueues'],
@@ -60,7 +66,11 @@ const quotaFlags = {
   scheduleBytes: ['--max-schedule-bytes', 'maxScheduleBytes'],
   attributeBytes: ['--max-attribute-bytes', 'maxAttributeBytes'],
   redrives: ['--max-redrives', 'maxRedrives'],
-} as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
+  messagesPerSecond: ['--max-messages-per-second', 'maxMessagesPerSecond'],
+  bytesPerSecond: ['--max-bytes-per-second', 'maxBytesPerSecond'],
+  connectionsPerIdentity: ['--max-connections-per-identity', 'maxConnectionsPerIdentity'],
+  privateQueuesPerIdentity: ['--max-private-queues-per-identity', 'maxPrivateQueuesPerIdentity'],
+} as const satisfies Record<keyof UserQuotas, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions extends TrustOptions {
   readonly newPasswordFile?: string
@@ -166,9 +176,9 @@ function addPermissionOptions(command: Command): Command {
 }
 
 function addQuotaOptions(command: Command): Command {
-  for (const quota of QUOTAS) {
+  for (const quota of ALL_QUOTAS) {
     const parse = isSizeQuota(quota) ? parseSizeQuota : parseQuota
-    command.option(`${quotaFlags[quota][0]} <n>`, `maximum number of ${quotaNouns[quota]}, or none`, parse)
+    command.option(`${quotaFlags[quota][0]} <n>`, `maximum number of ${allQuotaNouns[quota]}, or none`, parse)
   }
   return command
 }
@@ -184,7 +194,7 @@ function parseSizeQuota(text: string): number | 'none' {
 }
 
 function quotasOf(options: QuotaOptions): QuotaChanges {
-  const all = QUOTAS.map((quota) => [quota, options[quotaFlags[quota][1]]] as const)
+  const all = ALL_QUOTAS.map((quota) => [quota, options[quotaFlags[quota][1]]] as const)
   const given = all.filter(([, most]) => most !== undefined)
   return Object.fromEntries(given.map(([quota, most]) => [quota, most === 'none' ? null : most]))
 }
@@ -192,7 +202,7 @@ function quotasOf(options: QuotaOptions): QuotaChanges {
 async function changeQuotas(name: string, options: QuotaOptions & SessionOptions): Promise<void> {
   const quotas = quotasOf(options)
   if (Object.keys(quotas).length === 0) {
-    throw new MeshError('Validation', `name a quota: ${QUOTAS.map((quota) => quotaFlags[quota][0]).join(', ')}`)
+    throw new MeshError('Validation', `name a quota: ${ALL_QUOTAS.map((quota) => quotaFlags[quota][0]).join(', ')}`)
   }
   await withClient(options, async (client) => {
     await userNamed(client, name)
@@ -232,8 +242,10 @@ function describePermissions({ rights, denied = {} }: UserInfo): string {
 }
 
 function describeQuotas({ quotas = {}, usage }: UserInfo): string {
-  const set = QUOTAS.filter((quota) => quotas[quota] !== undefined)
-  return set.map((quota) => `${quota}=${usage?.[quota]}/${quotas[quota]}`).join(' ')
+  const set = ALL_QUOTAS.filter((quota) => quotas[quota] !== undefined)
+  // The quotas for each identity have no usage.
+  const used: UserQuotas = usage ?? {}
+  return set.map((quota) => `${quota}=${quota in used ? `${used[quota]}/` : ''}${quotas[quota]}`).join(' ')
 }
 
 async function addUser(

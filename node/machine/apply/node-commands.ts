@@ -102,7 +102,9 @@ function open(context: ApplyContext, requester: RequesterFields): AttachRejectio
   }
   const isLocal = context.state.rules.knowsLocalSessions && requester.isLocal === true
   const protocol = context.state.rules.mergesDefaults && isProtocolTag(requester.protocol) ? requester.protocol : ''
-  return openSession(context, requester, { name, leaseMs, detachGraceMs, isLocal, protocol })
+  const identity = context.state.rules.hasIdentityQuotas ? (requester.identity ?? '') : ''
+  if (typeof identity !== 'string' || identity.length > limits.nameBytesMax) return invalid('the identity is invalid')
+  return openSession(context, requester, { name, leaseMs, detachGraceMs, isLocal, protocol, identity })
 }
 
 function attach(context: ApplyContext, requester: RequesterFields): AttachRejection | undefined {

@@ -489,6 +489,8 @@ const firstVersions = {
   announcesReports: 10,
   /** Permissions may have placeholders, and a session's user may be a principal with claims. */
   hasPlaceholders: 10,
+  /** A user can have quotas for each of its identities. */
+  hasIdentityQuotas: 10,
   /** A client can claim deliveries (`SettleOutcome.claimed`), which stay in flight if it is detached for its silence. */
   keepsClaimedDeliveries: 10,
 } as const satisfies Record<string, number>

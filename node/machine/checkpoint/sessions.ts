@@ -40,6 +40,7 @@ const sessionColumns = fieldsOf<Session>()(
     isLocal: since(5, flag, false),
     reportsPositions: since(5, flag, false),
     isTrusted: since(9, flag, false),
+    identity: since(10, text, ''),
   },
   ['user', 'outcomes', 'attached', 'consumers', 'listeners', 'exclusiveQueues', 'channels', 'streamReaders', 'open'],
 )

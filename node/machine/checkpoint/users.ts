@@ -7,7 +7,7 @@ import {
   patternPermissions,
   plainPermissions,
 } from '../../../wire/model/permissions/types.ts'
-import { FIRST_QUOTAS, LATER_QUOTAS, QUOTAS } from '../../../wire/model/quotas.ts'
+import { ALL_QUOTAS, FIRST_QUOTAS, IDENTITY_QUOTAS, LATER_QUOTAS } from '../../../wire/model/quotas.ts'
 import { trustProblem } from '../../../wire/model/trust.ts'
 import { allOf, byRow, flag, integer, NEVER, optional, real, since, text } from './columns.ts'
 import { ensure, present } from './format/errors.ts'
@@ -35,6 +35,7 @@ export const userSections = {
       policymaker: since(6, flag, false),
       ...allOf(FIRST_QUOTAS, since(5, optional(real, NEVER), undefined)),
       ...allOf(LATER_QUOTAS, since(6, optional(real, NEVER), undefined)),
+      ...allOf(IDENTITY_QUOTAS, since(10, optional(real, NEVER), undefined)),
     },
     rows: ({ state }) =>
       map(state.users, ({ name, password, scram, metadata, rights, quotas }) => ({
@@ -43,7 +44,7 @@ export const userSections = {
         scram,
         metadata,
         ...recordOf(PLAIN_PERMISSIONS, (name) => rights[name] === true),
-        ...recordOf(QUOTAS, (quota) => quotas[quota]),
+        ...recordOf(ALL_QUOTAS, (quota) => quotas[quota]),
       })),
     restore(row, { state, users }) {
       ensure(state.users.stored(row.name) === undefined, `the user '${row.name}' is there twice`)
@@ -52,7 +53,7 @@ export const userSections = {
       user.scram = row.scram
       state.users.setMetadata(user, row.metadata)
       user.quotas = recordOf(
-        QUOTAS.filter((quota) => row[quota] !== undefined),
+        ALL_QUOTAS.filter((quota) => row[quota] !== undefined),
         (quota) => row[quota]!,
       )
       users.push({
@@ -119,7 +120,9 @@ export function finishUsers({ state, users: restored }: Restoration): void {
   const { users, queues, sessions } = state
   for (const { user, rights, denied } of restored) users.setPermissions(user, rights, denied)
   for (const { creator } of queues.values()) users.queues.add(creator, 1)
-  for (const { user, attached } of sessions.values()) {
+  for (const session of sessions.values()) {
+    const { user, attached } = session
+    users.identities.add(session)
     users.sessions.add(user, 1)
     if (attached !== undefined) users.connections.add(user, 1)
   }

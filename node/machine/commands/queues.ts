@@ -44,7 +44,7 @@ import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { protectionRejection } from '../state/protection.ts'
 import { countProtocolWork, protocolConflict } from '../state/protocol-settings.ts'
-import { quotaRejection } from '../state/quotas.ts'
+import { privateQueueRejection, quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import {
   chosenSettings,
@@ -95,7 +95,9 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
     if (exclusive && session.exclusiveQueues.size >= most) {
       return limitExceeded(`the session has ${most} exclusive queues already`)
     }
-    const excess = quotaRejection(context.state, session.user, 'queues', 1 - reserve)
+    const excess =
+      quotaRejection(context.state, session.user, 'queues', 1 - reserve) ??
+      (exclusive ? privateQueueRejection(context.state, session) : undefined)
     if (excess !== undefined) return excess
     const queue = createQueue(context, name, durable, owner, session.user)
     if (context.state.rules.appliesSettingsByMatch) applySettings(context, queue)

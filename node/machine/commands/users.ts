@@ -23,7 +23,14 @@ import {
 import { claimsIn, patternsWithBraces, placeholderProblem } from '../../../wire/model/permissions/placeholders.ts'
 import { type DeniedPatterns, permissionsText, type UserRights } from '../../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../../wire/model/permissions/validation.ts'
-import { FIRST_QUOTAS, QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
+import {
+  ALL_QUOTAS,
+  FIRST_QUOTAS,
+  QUOTAS,
+  type QuotaChanges,
+  quotaProblem,
+  type UserQuotas,
+} from '../../../wire/model/quotas.ts'
 import { issuerOfRule, trustProblem } from '../../../wire/model/trust.ts'
 import { PROTOCOL_BYTES_PER_WORK, TRUST_CHARS_PER_WORK } from '../base/constants.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
@@ -116,7 +123,7 @@ function changed(context: ApplyContext, user: string): void {
 
 function withoutNulls(quotas: QuotaChanges): UserQuotas {
   return Object.fromEntries(
-    QUOTAS.map((quota) => [quota, quotas[quota]]).filter(([, most]) => typeof most === 'number'),
+    ALL_QUOTAS.map((quota) => [quota, quotas[quota]]).filter(([, most]) => typeof most === 'number'),
   )
 }
 
@@ -148,12 +155,13 @@ function readChanges(state: State, fields: Fields): Changes | string {
   for (const rule of Object.keys(trust)) state.workUnits += 1 + Math.floor(rule.length / TRUST_CHARS_PER_WORK)
   const { metadata = {} } = rules.hasMetadata ? fields : {}
   if (!areUserMetadataChanges(metadata)) return 'the metadata is not a map of strings'
+  const knownQuotas = rules.hasIdentityQuotas ? ALL_QUOTAS : rules.countsUsage ? QUOTAS : FIRST_QUOTAS
   const problem =
     firstProblem(accessKeys, accessKeyProblem) ??
     firstProblem(trust, (rule, change) => trustProblem(rule, change, !rules.hasAuthorityClaims)) ??
     firstProblem(rights, (name, value) => permissionProblem(name, value, rules.hasFinePermissions)) ??
     firstProblem(denied, (name, value) => deniedProblem(name, value, rules.hasFinePermissions)) ??
-    firstProblem(quotas, (name, value) => quotaProblem(name, value, rules.countsUsage ? QUOTAS : FIRST_QUOTAS))
+    firstProblem(quotas, (name, value) => quotaProblem(name, value, knownQuotas))
   return problem ?? { password, scram, tokens: digests, accessKeys, trust, rights, denied, quotas, metadata }
 }
 

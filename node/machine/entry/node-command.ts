@@ -34,6 +34,8 @@ export type NodeCommand =
       readonly user?: string
       /** The client has logged in with an identity that the user trusts. Since machine version 9. */
       readonly trusted?: boolean
+      /** Tells apart the trusted identities that have the same `user`. Since machine version 10. */
+      readonly identity?: string
       readonly leaseMs: number
       readonly detachGraceMs: number
       readonly name: string

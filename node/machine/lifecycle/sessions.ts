@@ -16,7 +16,7 @@ import { clearListenerCache, stopListening } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
 import type { Effect } from '../state/effect.ts'
-import { quotaRejection, sessionRejection } from '../state/quotas.ts'
+import { identityRejection, quotaRejection, sessionRejection } from '../state/quotas.ts'
 import { BootState, currentAttachment, Session, type State } from '../state/state.ts'
 import { unblockPop } from './blocked-pops.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
@@ -50,7 +50,7 @@ interface Requester {
 export function openSession(
   context: ApplyContext,
   requester: Requester,
-  options: Pick<Session, 'name' | 'leaseMs' | 'detachGraceMs' | 'isLocal' | 'protocol'>,
+  options: Pick<Session, 'name' | 'leaseMs' | 'detachGraceMs' | 'isLocal' | 'protocol' | 'identity'>,
 ): AttachRejection | undefined {
   const { state } = context
   const boot = bootFor(context, requester.node, requester.bootId)
@@ -61,15 +61,19 @@ export function openSession(
     return { code: 'LimitExceeded', message: `there are ${limits.sessionsMax} sessions already` }
   }
   if (state.sessions.size >= state.memory.sessionsMax) return state.memory.rejection
-  const excess = sessionRejection(state, requester.user)
+  const excess =
+    sessionRejection(state, requester.user) ??
+    identityRejection(state, { user: requester.user, identity: options.identity }, true)
   if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options
   const session = new Session(context.generateId(), name, leaseMs, detachGraceMs, requester.connection, requester.user)
   session.isLocal = options.isLocal
   session.isTrusted = requester.trusted
   session.protocol = options.protocol
+  session.identity = options.identity
   state.sessions.set(session.id, session)
   state.users.sessions.add(session.user, 1)
+  state.users.identities.add(session)
   rememberOpening(boot, requester.nonce, session.id)
   attachTo(context, session, boot)
   notifyAttached(context, session, requester)
@@ -125,7 +129,10 @@ export function attachSession(
   if (requester.connection <= session.connection) return supersededBy(session)
   // A session that moves to another node still counts as one connection, so only a detached one is checked against the
   // quota.
-  const excess = session.attached === undefined ? quotaRejection(state, requester.user, 'connections') : undefined
+  const excess =
+    session.attached === undefined
+      ? (quotaRejection(state, requester.user, 'connections') ?? identityRejection(state, session, false))
+      : undefined
   if (excess !== undefined) return excess
   const boot = bootFor(context, requester.node, requester.bootId)
   if (!(boot instanceof BootState)) return boot
@@ -233,6 +240,7 @@ export function closeSession(context: ApplyContext, session: Session, reason: De
   state.timers.stop(session.grace)
   state.sessions.delete(session.id)
   state.users.sessions.add(session.user, -1)
+  state.users.identities.delete(session)
   state.outcomes -= session.outcomes.size
   session.outcomes.clear()
   const isCrash = reason === 'expired'

@@ -16,7 +16,8 @@ import {
 import type { GroupCounts } from '../../redis-keyspace/values/stream-group.ts'
 import { NO_COUNTS } from '../../redis-keyspace/values/stream-groups.ts'
 import type { Rejection } from './outcomes.ts'
-import { keyDirectoryOf, type Redrive, type State, type Stream } from './state.ts'
+import { keyDirectoryOf, type Redrive, type Session, type State, type Stream } from './state.ts'
+import type { Holder } from './usage/identities.ts'
 
 /** The quotas from which a stream reserves capacity when it is declared. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
@@ -79,12 +80,9 @@ export function roomInQuota(state: State, user: string, quota: Quota): number {
 
 export function quotasInUse(state: State): QuotaInUse[] {
   return [...state.users].flatMap(({ name: user, quotas }) =>
-    (Object.entries(quotas) as [Quota, number][]).map(([quota, limit]) => ({
-      user,
-      quota,
-      limit,
-      used: counters[quota](state, user),
-    })),
+    (Object.entries(quotas) as [Quota, number][])
+      .filter(([quota]) => quota in counters)
+      .map(([quota, limit]) => ({ user, quota, limit, used: counters[quota](state, user) })),
   )
 }
 
@@ -118,6 +116,42 @@ export function sessionRejection(state: State, user: string): ReturnType<typeof 
     code: 'LimitExceeded',
     message: `the quota for connections allows the user '${userNameOf(user)}' ${most} sessions, and ${cause}`,
   }
+}
+
+/**
+ * Returns a rejection if the identity may not have another connection. As for a user, its detached sessions do not
+ * count, but their number is limited too.
+ */
+export function identityRejection(state: State, holder: Holder, isNew: boolean): ReturnType<typeof quotaRejection> {
+  const most = state.users.get(holder.user)?.quotas.connectionsPerIdentity
+  if (most === undefined) return undefined
+  const sessions = sessionsOf(state, holder)
+  const message = exceededQuota(userNameOf(holder.user), 'connectionsPerIdentity', most)
+  if (sessions.filter(({ attached }) => attached !== undefined).length >= most)
+    return { code: 'LimitExceeded', message }
+  if (!isNew || sessions.length < most + Math.max(most, limits.identitySessionsBeyondQuotaMin)) return undefined
+  return {
+    code: 'LimitExceeded',
+    message: `${message}: too many have ended without closing, and count until they expire`,
+  }
+}
+
+/** The queues of detached sessions do not count, so that a page that is loaded again can subscribe at once. */
+export function privateQueueRejection(state: State, session: Session): ReturnType<typeof quotaRejection> {
+  const most = state.users.get(session.user)?.quotas.privateQueuesPerIdentity
+  if (most === undefined) return undefined
+  const queues = sessionsOf(state, session).reduce(
+    (sum, each) => sum + (each.attached ? each.exclusiveQueues.size : 0),
+    0,
+  )
+  if (queues < most) return undefined
+  return { code: 'LimitExceeded', message: exceededQuota(userNameOf(session.user), 'privateQueuesPerIdentity', most) }
+}
+
+function sessionsOf(state: State, holder: Holder): Session[] {
+  const sessions = state.users.identities.sessionsOf(holder)
+  state.workUnits += sessions.length >> 6
+  return sessions
 }
 
 /**

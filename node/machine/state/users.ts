@@ -26,6 +26,7 @@ import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import { ROUTES_CACHED_MAX } from '../base/constants.ts'
 import { Tally } from '../base/tally.ts'
 import { type TrustEntry, TrustIndex } from './trust-index.ts'
+import { Identities } from './usage/identities.ts'
 
 const PERMISSIONS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)] as readonly Permission[]
 
@@ -164,6 +165,7 @@ export class Users {
   readonly connections = new Tally()
   /** Number of attached and detached sessions by the name of their user. */
   readonly sessions = new Tally()
+  readonly identities = new Identities()
   /**
    * The bytes of adapters' queue settings, as counted for `limits.protocolBytesMax`, by the user who created the queue.
    */

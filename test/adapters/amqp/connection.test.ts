@@ -101,6 +101,7 @@ beforeAll(async () => {
           sendBudget: new SendBudget(clock),
           handshakeTimeoutMs,
           userOf: () => '',
+          throttleOf: () => undefined,
           updateSecret: async () => {},
           connect: (_, name) => node.connect({ name, token: '', reconnect: false, logger: false }),
           openChannel: (host) => {

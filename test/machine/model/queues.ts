@@ -19,7 +19,7 @@ import { queueNameProblem } from './names.ts'
 import { has } from './permissions.ts'
 import { wouldDelete } from './protected-messages.ts'
 import { isProtected } from './protection.ts'
-import { excessOf, excessOfAttributes } from './quotas.ts'
+import { excessOf, excessOfAttributes, excessOfPrivateQueues } from './quotas.ts'
 import { forgetUnlimited } from './round-robin.ts'
 import { areSettings, FIXED_SETTINGS } from './settings.ts'
 import { type Return, requeue } from './settlement.ts'
@@ -129,7 +129,7 @@ export function declare(
   if (exclusive) takeOver(model, name, session, durable)
   const existing = model.queueNamed(name)
   if (existing === undefined) {
-    const obstacle = obstacleToCreation(model, session, name)
+    const obstacle = obstacleToCreation(model, session, name, exclusive)
     if (obstacle === undefined) create(model, name, durable, owner, session.user)
     return obstacle
   }
@@ -143,10 +143,17 @@ export function declare(
   return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
 }
 
-function obstacleToCreation(model: ModelState, { user }: ModelSession, name: string): CommandResult | undefined {
+function obstacleToCreation(
+  model: ModelState,
+  session: ModelSession,
+  name: string,
+  exclusive: unknown,
+): CommandResult | undefined {
   return model.streamNamed(name)
     ? { code: 'Precondition', message: ANY_TEXT }
-    : (excessOfCluster(model, 'queues') ?? excessOf(model, user, 'queues'))
+    : (excessOfCluster(model, 'queues') ??
+        excessOf(model, session.user, 'queues') ??
+        (exclusive ? excessOfPrivateQueues(model, session) : undefined))
 }
 
 export function create(model: ModelState, name: string, durable = true, owner?: ModelSession, user = ''): ModelQueue {
@@ -231,7 +238,7 @@ export function configure(
     use(model, existing)
     if (isKept) return noteAuthor(model, session, existing, existing.settings)
   }
-  const obstacle = existing === undefined ? obstacleToCreation(model, session, name) : undefined
+  const obstacle = existing === undefined ? obstacleToCreation(model, session, name, exclusive) : undefined
   if (obstacle !== undefined) return obstacle
   const queue = existing ?? create(model, name, durable, exclusive ? session : undefined, session.user)
   for (const [setting, value] of Object.entries(changes)) {

@@ -5,7 +5,14 @@ import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
 import { nameOf } from './principals.ts'
-import { ANY_TEXT, type ModelBinding, type ModelState, type ModelStream, type ModelUsage } from './state.ts'
+import {
+  ANY_TEXT,
+  type ModelBinding,
+  type ModelSession,
+  type ModelState,
+  type ModelStream,
+  type ModelUsage,
+} from './state.ts'
 import { countedBy, exceedsStoreKeys, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
 
 const OVERHEAD = 64
@@ -191,6 +198,20 @@ export function excessOf(
 ): Omit<OutcomeNotice, 'sequence'> | undefined {
   const most = quotasOf(model, user)[quota]
   return most !== undefined && usageOf(model, nameOf(user))[quota] + count > most ? { ...exceeded } : undefined
+}
+
+export function attachedAs(
+  model: ModelState,
+  { user, identity }: Pick<ModelSession, 'user' | 'identity'>,
+): ModelSession[] {
+  return model.sessions.filter((each) => each.user === user && each.identity === identity && each.to !== undefined)
+}
+
+export function excessOfPrivateQueues(model: ModelState, session: ModelSession): ReturnType<typeof excessOf> {
+  const sessions = attachedAs(model, session)
+  const queues = model.queues.filter(({ owner }) => owner !== undefined && sessions.includes(owner))
+  const most = quotasOf(model, session.user).privateQueuesPerIdentity
+  return most !== undefined && queues.length >= most ? { ...exceeded } : undefined
 }
 
 /** The rejection if the user cannot give a stream these limits. Its creator needs room for the increase, others for all. */

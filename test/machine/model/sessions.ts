@@ -8,7 +8,7 @@ import { readClocks } from './downtime.ts'
 import { setAlarm } from './memory.ts'
 import { nameOf } from './principals.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
-import { excessOf } from './quotas.ts'
+import { attachedAs, excessOf } from './quotas.ts'
 import { expire, requeue } from './settlement.ts'
 import type { ModelSession, ModelState } from './state.ts'
 
@@ -85,10 +85,19 @@ function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type
   const isSame = ({ connection: latest, to }: ModelSession) =>
     connection === latest && to?.node === node && to.bootId === bootId
   const user = userOf(model, command)
-  const isAtQuota = excessOf(model, user, 'connections') !== undefined
+  const given = command.type === 'openSession' && model.machineVersion >= 10 ? command.identity : undefined
+  const { identity } = (command.type === 'attach' && model.sessions.find(({ id }) => id === command.session)) || {
+    identity: given,
+  }
+  const quotas = model.users.find(({ name }) => name === nameOf(user))?.quotas ?? {}
+  const isUserAtQuota = excessOf(model, user, 'connections') !== undefined
+  const connections = attachedAs(model, { user, identity }).length
+  const isAtQuota = isUserAtQuota || connections >= (quotas.connectionsPerIdentity ?? Number.POSITIVE_INFINITY)
   const rejectExcess = () => {
-    const most = model.users.find(({ name }) => name === nameOf(user))!.quotas.connections
-    reject('LimitExceeded', `the user '${nameOf(user)}' would exceed its quota of ${most} for connections`)
+    const what = isUserAtQuota
+      ? `${quotas.connections} for connections`
+      : `${quotas.connectionsPerIdentity} for connections per identity`
+    reject('LimitExceeded', `the user '${nameOf(user)}' would exceed its quota of ${what}`)
   }
   let session: ModelSession | undefined
   if (command.type === 'attach') {
@@ -122,6 +131,7 @@ function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type
   if (command.type === 'attach') returnAllBut(model, session, command.held)
   for (const consumer of model.consumers) if (consumer.session === session) consumer.isSuspended = false
   session.connection = connection
+  session.identity = identity
   session.isTrusted = model.machineVersion >= 9 && command.trusted === true
   session.to = { session: session.id, node, bootId, epoch: model.generatedId() }
   notifyAttached(model, session, nonce, connection)

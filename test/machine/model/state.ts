@@ -316,6 +316,7 @@ export interface ModelSession {
   /** Its client exits with the process of its node. */
   readonly isLocal: boolean
   isTrusted?: boolean
+  identity?: string | undefined
   connection: number
   to: Attachment | undefined
   detachedAtMs: number

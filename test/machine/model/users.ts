@@ -330,6 +330,9 @@ export function setUser(
 ): CommandResult | undefined {
   const { accessKeys = {}, denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
+  if (quotas.messagesPerSecond === 0 || quotas.bytesPerSecond === 0) return rejected('Validation')
+  if (model.machineVersion < 10 && Object.keys(quotas).some((quota) => /Per(Second|Identity)$/.test(quota)))
+    return rejected('Validation')
   if (
     model.machineVersion < 6 &&
     Object.keys(quotas).some(

@@ -211,6 +211,7 @@ export class Coverage {
       'a rejection by the quota for',
       QUOTAS.filter((quota) => !/^(redis|producers|transaction)/.test(quota)).map((quota) => quotaNouns[quota]),
     ),
+    ...texts('a rejection by the quota for', ['connections per identity', 'private queues per identity']),
     ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1, position: 1 }),
     UNDECIDED_COPY,
     ...texts('a receipt with the problem', Object.values(Unsettled)),

@@ -279,6 +279,7 @@ export const nodeRows: NodeRows = {
       protocol: random.maybe(0.8, 'sdk', 'amqp', 'redis'),
       isLocal: random.maybe(0.5, true, true, false),
       trusted: random.maybe(0.5, true, true, false),
+      identity: random.maybe(0.5, 'one', 'two'),
       ...delays,
       ...bootOf(model, random),
     }

@@ -287,6 +287,18 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
+    reaches: /^a rejection by the quota for .* per identity/,
+    entries: [
+      entry(function* (operator, model) {
+        const quotas = { connectionsPerIdentity: 1, privateQueuesPerIdentity: 1 }
+        yield operator.control({ type: 'setUser', user: 'ida', rights: { queues: ['#'] }, quotas })
+        const { control } = yield* newSender(model, 'ida')
+        for (const queue of ['own', 'more']) yield control({ type: 'declareQueue', queue, exclusive: true })
+        yield* newSender(model, 'ida')
+      }),
+    ],
+  },
+  {
     reaches: /^a message waits for its delayed exchange/,
     entries: [
       entry(function* ({ control, publish }) {

@@ -7,7 +7,13 @@ import {
   permissionsText,
   type UserRights,
 } from '../../../wire/model/permissions/types.ts'
-import { FIRST_QUOTAS, LATER_QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
+import {
+  FIRST_QUOTAS,
+  IDENTITY_QUOTAS,
+  LATER_QUOTAS,
+  type Quota,
+  type QuotaChanges,
+} from '../../../wire/model/quotas.ts'
 import type { TrustChanges } from '../../../wire/model/trust.ts'
 import { ACCESS_KEYS, AUTHORITY_RULE, HASHES, MISPLACED, TRUST_RULES, VERIFIERS, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
@@ -124,6 +130,7 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
         0.5 * share,
         drawQuotas(random),
         (model.machineVersion >= 6 || random.chance(0.2) ? drawLaterQuotas : drawQuotas)(random),
+        ...(model.machineVersion >= 10 || random.chance(0.1) ? [drawIdentityQuotas(random)] : []),
       ),
     }
   },
@@ -160,6 +167,12 @@ function drawQuotas(random: Chooser): QuotaChanges {
     random.maybe(0.6, 0, 1, larger[quota] ?? 1, 2, larger[quota] ?? 2, null, null, -1),
   ])
   return withoutUndefined(Object.fromEntries(quotas))
+}
+
+function drawIdentityQuotas(random: Chooser): QuotaChanges {
+  return withoutUndefined(
+    Object.fromEntries(IDENTITY_QUOTAS.map((quota) => [quota, random.maybe(0.6, 0, 1, 1, 2, null)])),
+  )
 }
 
 function drawLaterQuotas(random: Chooser): QuotaChanges {

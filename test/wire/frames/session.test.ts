@@ -53,6 +53,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.removed]: { consumer: 4098, delivery: 3 },
   [FrameKind.broadcast]: [['listen', 1, 'a.*']],
   [FrameKind.feedback]: [['token', 1]],
+  [FrameKind.rates]: { rates: { messagesPerSecond: 20 } },
   [FrameKind.leader]: { hasLeader: false },
   [FrameKind.heard]: [['missed', 1, 3]],
   [FrameKind.fault]: { code: 'Unauthorized', message: 'no' },
@@ -148,6 +149,7 @@ describe('kinds of frames', () => {
       heard: 81,
       feedback: 82,
       leader: 83,
+      rates: 84,
       heartbeat: 96,
     })
   })

@@ -46,6 +46,8 @@ export interface SocketDetails {
   readonly address?: string
   /** The trusted identity of the login: its issuer, and the token's `sub` and `email` or the certificate's names. */
   readonly identity?: string
+  /** True if a quota on rates has slowed or refused the connection's identity at this node within the last 2 seconds. */
+  readonly isThrottled?: boolean
   /** Only for SQS: the number of HTTP connections that share the session. `address` is that of the oldest one. */
   readonly sockets?: number
   /** The time since the client connected to this node, milliseconds. */

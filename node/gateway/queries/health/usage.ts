@@ -1,7 +1,7 @@
 /** Answers the query `usage`: a user's quotas, and where its messages are. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
-import { QUOTAS, type UsageLocation, type UserUsage } from '../../../../wire/model/quotas.ts'
+import { IDENTITY_QUOTAS, QUOTAS, type UsageLocation, type UserUsage } from '../../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Machine } from '../../../machine/index.ts'
 import type { QueryPermissions } from '../permissions.ts'
@@ -25,6 +25,10 @@ export function* usageOf(
     const limit = limits[quota]
     return limit === undefined ? [] : [{ quota, limit, used: used[quota] }]
   })
+  const identityQuotas = IDENTITY_QUOTAS.flatMap((quota) => {
+    const limit = limits[quota]
+    return limit === undefined ? [] : [{ quota, limit }]
+  })
   const named: UsageLocation[] = []
   const unnamed = new Map<UsageLocation['kind'], UsageLocation>()
   for (const location of (yield* machine.usage.locations(user)).sort(largestFirst)) {
@@ -36,7 +40,8 @@ export function* usageOf(
     }
     yield
   }
-  return { user, quotas, locations: [...named, ...unnamed.values()].sort(largestFirst) }
+  const locations = [...named, ...unnamed.values()].sort(largestFirst)
+  return { user, quotas, ...(identityQuotas.length > 0 && { identityQuotas }), locations }
 }
 
 function largestFirst(a: UsageLocation, b: UsageLocation): number {

@@ -56,6 +56,8 @@ export class Session {
   isLocal = false
   /** True if the session's latest connection logged in with an identity that the user trusts. */
   isTrusted = false
+  /** Tells apart the trusted identities that have the same `user`, for the quotas of each identity. Empty otherwise. */
+  identity = ''
   /**
    * The tag of the client's protocol. Empty if it is unknown, as in all sessions that began before machine version 6.
    */

@@ -1,0 +1,119 @@
+/**
+ * Decides when a session's socket is read. Reading pauses while the router is full, and while a frame waits for the
+ * quotas on its identity's rates. Only that frame and the rest of its chunk are in memory meanwhile.
+ */
+import { isInvariantError } from '../../raft/index.ts'
+import { Deque } from '../../wire/collections/deque.ts'
+import { FrameKind, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
+import { isPublishKind } from '../../wire/frames/publish-header.ts'
+import type { Query } from '../../wire/frames/queries.ts'
+import { pacedHeartbeatFrame, type RatesNotice } from '../../wire/frames/session.ts'
+import type { Throttle, TrafficKind } from '../auth/rate-quotas.ts'
+import type { FrameSocket } from '../net/frame-socket.ts'
+import { checkFrameSize, readBroadcastCalls, readRequests, readValue } from './client-frames.ts'
+
+type Cost = readonly [kind: TrafficKind, messages: number, bytes: number]
+
+export interface InputSession {
+  readonly socket: FrameSocket
+  readonly throttle: Throttle
+  receive(frame: Uint8Array): void
+  tellRates(notice: RatesNotice): void
+}
+
+export class ClientInput {
+  readonly #session: InputSession
+  /** False for an adapter's session. The adapter applies the quotas to its own socket. */
+  readonly #isDirect: boolean
+  #isRouterFull = false
+  /** The frames that are not handled yet. The first one waits for the quotas. */
+  readonly #held = new Deque<Uint8Array>()
+  /** The cost of that frame, which is already counted. */
+  #cost: Cost | undefined
+
+  constructor(session: InputSession) {
+    this.#session = session
+    this.#isDirect = session.socket.protocol === undefined
+  }
+
+  /** Throws like `ClientSession.receive`. */
+  receive(frame: Uint8Array): void {
+    if (this.#held.size === 0 && this.#admits(frame)) this.#session.receive(frame)
+    else this.#held.push(frame)
+  }
+
+  setRouterFull(isFull: boolean): void {
+    this.#isRouterFull = isFull
+    if (isFull) this.#session.socket.pause()
+    else if (this.#held.size === 0) this.#session.socket.resume()
+  }
+
+  /** Called after a change of users. */
+  updateRates(): void {
+    const { throttle } = this.#session
+    if (throttle.update() && this.#isDirect)
+      this.#session.tellRates({ ...(throttle.rates && { rates: throttle.rates }) })
+  }
+
+  /** Called when the socket has closed. The waiting frame does not count, since the client will send it again. */
+  close(): void {
+    const { throttle } = this.#session
+    if (this.#cost !== undefined) {
+      const [kind, messages, bytes] = this.#cost
+      throttle.take(kind, -messages, -bytes)
+    }
+    throttle.close()
+  }
+
+  #admits(frame: Uint8Array): boolean {
+    const { socket, throttle } = this.#session
+    const counted = this.#cost
+    this.#cost = undefined
+    if (throttle.rates === undefined || !this.#isDirect) return true
+    const cost = counted ?? costOf(frame)
+    const waitMs = counted === undefined ? throttle.take(...cost) : 0
+    if (frame[0] === FrameKind.heartbeat && frame[1] === pacedHeartbeatFrame[1]) throttle.recordThrottled()
+    if (throttle.admits(cost[0], () => this.#resume())) return true
+    this.#cost = cost
+    socket.pause()
+    // The client's pacing cannot know what other connections of its identity send.
+    if (cost[0] === 'messages') this.#session.tellRates({ waitMs })
+    return false
+  }
+
+  #resume(): void {
+    const [held, { socket }] = [this.#held, this.#session]
+    try {
+      while (held.size > 0 && socket.open && this.#admits(held.first!)) this.#session.receive(held.shift()!)
+    } catch (error) {
+      if (isInvariantError(error)) throw error
+      socket.fail(error)
+    }
+    this.setRouterFull(this.#isRouterFull)
+  }
+}
+
+function costOf(frame: Uint8Array): Cost {
+  checkFrameSize(frame)
+  const messages = messagesIn(frame)
+  return messages === 0 ? ['upkeep', 1, frame.length] : ['messages', messages, frame.length]
+}
+
+/** The number of messages, requests, broadcasts and commands in a client's frame. */
+function messagesIn(frame: Uint8Array): number {
+  switch (frame[0]) {
+    case FrameKind.control:
+      return 1
+    case FrameKind.request:
+      // The rows without a topic are feedback for earlier requests.
+      return readRequests(frame).filter(([, topic, timeoutMs]) => topic !== '' || timeoutMs !== 0).length
+    case FrameKind.broadcast:
+      return readBroadcastCalls(frame).length
+    case FrameKind.query:
+      return (readValue(frame) as Partial<Query> | null)?.what === 'renewLogin' ? 0 : 1
+    default:
+      if (!isPublishKind(frame[0]) || frame.length < LOG_HEADER_BYTES) return 0
+      // A count that the frame cannot hold must not delay its rejection for hours.
+      return Math.min(logHeader.count(viewOf(frame), 0), frame.length)
+  }
+}

@@ -1,0 +1,27 @@
+/** The sessions of each identity, for the quotas on its connections and private queues. */
+import type { Session } from '../objects/session.ts'
+
+export type Holder = Pick<Session, 'user' | 'identity'>
+
+export class Identities {
+  readonly #sessions = new Map<string, Set<Session>>()
+
+  add(session: Session): void {
+    if (session.user === '') return
+    const key = keyOf(session)
+    this.#sessions.set(key, (this.#sessions.get(key) ?? new Set<Session>()).add(session))
+  }
+
+  delete(session: Session): void {
+    const sessions = this.#sessions.get(keyOf(session))
+    if (sessions?.delete(session) && sessions.size === 0) this.#sessions.delete(keyOf(session))
+  }
+
+  sessionsOf(holder: Holder): Session[] {
+    return [...(this.#sessions.get(keyOf(holder)) ?? [])]
+  }
+}
+
+function keyOf({ user, identity }: Holder): string {
+  return identity === '' ? user : `${user}\n${identity}`
+}
