@@ -1,8 +1,10 @@
 /** The token bucket of the quotas on rates. Nodes enforce the quotas with it, and the SDK paces itself with it. */
-import type { UserQuotas } from './model/quotas.ts'
 
 /** The quotas on rates. One that is absent does not apply. */
-export type Rates = Pick<UserQuotas, 'messagesPerSecond' | 'bytesPerSecond'>
+export interface Rates {
+  readonly messagesPerSecond?: number
+  readonly bytesPerSecond?: number
+}
 
 const BURST_MS = 1_000
 
@@ -50,7 +52,7 @@ function emptyAfter(emptyMs: number, costMs: number, nowMs: number): number {
 }
 
 /** Returns undefined if the quotas limit no rate. */
-export function ratesOf({ messagesPerSecond, bytesPerSecond }: UserQuotas): Rates | undefined {
+export function ratesOf({ messagesPerSecond, bytesPerSecond }: Rates): Rates | undefined {
   if ((messagesPerSecond ?? bytesPerSecond) === undefined) return undefined
   return { ...(messagesPerSecond && { messagesPerSecond }), ...(bytesPerSecond && { bytesPerSecond }) }
 }

@@ -67,9 +67,11 @@ export class Heartbeat implements Silence {
       silentTicks = isAlive ? 0 : silentTicks + 1
       bytesRead = socket.bytesRead
       if (silentTicks >= SILENT_TICKS_MAX) return dead()
-      if (!this.#hasSent) beat()
+      const isIdle = !this.#hasSent
+      if (isIdle) beat()
       this.#hasReceived = false
-      this.#hasSent = false
+      // A heartbeat counts like any other frame, so an idle client sends one in each interval.
+      this.#hasSent = isIdle
       this.#cancelTimer = this.#clock.setTimer(tickMs, tick)
     }
     this.#cancelTimer = this.#clock.setTimer(tickMs, tick)

@@ -315,7 +315,7 @@ describe('liveness', () => {
     node.heartbeatMs = 1_000
   }
 
-  it('sends a heartbeat when there is nothing else to send, twice within the interval', async () => {
+  it('sends a heartbeat when there is nothing else to send, once in each interval', async () => {
     const { node, clock, client } = await connected({}, (n) => {
       n.heartbeatMs = 1_000
       n.auto.confirm = true
@@ -327,6 +327,8 @@ describe('liveness', () => {
     expect(node.heartbeats).toBe(1)
     await clock.advance(500)
     expect(node.heartbeats).toBe(2)
+    await clock.advance(1_500)
+    expect(node.heartbeats).toBe(3)
   })
 
   it('drops a node that is silent for two and a half intervals, and keeps one that sends heartbeats', async () => {

@@ -1,0 +1,126 @@
+/**
+ * Compares a cluster that has many customers with one that has ten, and kills its leader: `npm run bench:customers`.
+ * Exits with 1 if a goal is missed.
+ */
+import { mkdtempSync, rmSync } from 'node:fs'
+import path from 'node:path'
+import { parseArgs } from 'node:util'
+import { integer, split } from '../option-values.ts'
+import { formatFigure, formatRuns, median, sleep, tableLine } from '../stats/figures.ts'
+import { describeMachine, meterCpu, requireRealDisk, totalResidentBytes } from '../stats/system.ts'
+import { startProvider } from './provider.ts'
+import { Shop } from './shop.ts'
+
+const FEW = 10
+const CPU_RATIO_MAX = 1.5
+const RETURN_SECONDS_MAX = 30
+const IN_FLIGHT = 100
+/** Nodes send their heartbeats at this interval, so each run includes one round of them. */
+const RUN_MS = 5_000
+
+const text = (byDefault: string) => ({ type: 'string', default: byDefault }) as const
+const { values: flags } = parseArgs({
+  options: {
+    customers: text('10000'),
+    reps: text('3'),
+    port: text('7400'),
+    dir: text('data'),
+    profile: text(''),
+  },
+})
+const [count, reps, port] = [
+  integer('customers', flags.customers),
+  integer('reps', flags.reps),
+  integer('port', flags.port),
+]
+requireRealDisk(flags.dir)
+const directory = mkdtempSync(path.resolve(flags.dir, 'bench-customers-'))
+const provider = await startProvider()
+const shops: Shop[] = []
+
+/** Each sends some messages, and resolves with their number. */
+const loads: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
+  [`${IN_FLIGHT} at a time, to one customer`]: (shop) =>
+    Promise.all(Array.from({ length: IN_FLIGHT }, () => shop.notify(0))).then(() => IN_FLIGHT),
+  'one at a time, to the customers in turn': (shop) => shop.notify().then(() => 1),
+}
+
+try {
+  console.log(describeMachine())
+  const [few, many] = [await openShop(), await openShop(split(flags.profile))]
+  await few.addCustomers(provider, FEW)
+  await measureMemory(many)
+  await measureMessages(few, many)
+  await few.stop()
+  await measureIdle(many)
+  await measureReturn(many)
+} finally {
+  await Promise.all(shops.map((shop) => shop.stop()))
+  if (flags.profile === '') rmSync(directory, { recursive: true, force: true })
+  else console.log(`The profiles are in ${directory}`)
+}
+
+async function openShop(profile: string[] = []): Promise<Shop> {
+  const place = { directory: path.join(directory, String(shops.length)), port: port + 10 * shops.length }
+  shops.push(await Shop.start(provider, { ...place, profile }))
+  return shops.at(-1)!
+}
+
+async function measureMemory(shop: Shop): Promise<void> {
+  const measure = async () => [await shop.heapBytes(), totalResidentBytes(shop.cluster.pids)] as const
+  const before = await measure()
+  const seconds = await secondsOf(() => shop.addCustomers(provider, count))
+  const [heap, resident] = (await measure()).map((bytes, i) => formatFigure((bytes - before[i]!) / count / 1_000))
+  console.log(`${count} customers have logged in and subscribed in ${formatFigure(seconds)} s`)
+  console.log(`Memory for each, on all three nodes together: ${heap} kB of live heap, ${resident} kB resident`)
+}
+
+/** The clusters take turns, and the first round is a warm-up. The CPU time includes the heartbeats of idle customers. */
+async function measureMessages(few: Shop, many: Shop): Promise<void> {
+  const header = ["The nodes' CPU time for a message, µs", `${FEW} customers`, `${count} customers`, 'Ratio']
+  const lines = [header, header.map(() => '---')]
+  for (const [name, load] of Object.entries(loads)) {
+    const runs: [number[], number[]] = [[], []]
+    for (let round = 0; round <= reps; round++) {
+      for (const [i, shop] of [few, many].entries()) {
+        const cpu = meterCpu(shop.cluster.pids)
+        let messages = 0
+        for (const endMs = performance.now() + RUN_MS; performance.now() < endMs; ) messages += await load(shop)
+        await shop.delivered()
+        if (round > 0) runs[i]!.push((cpu().total / messages) * 1e6)
+      }
+    }
+    const ratio = median(runs[1]) / median(runs[0])
+    lines.push([name, ...runs.map((each) => formatRuns(each)), judged(ratio, CPU_RATIO_MAX)])
+  }
+  console.log(lines.map(tableLine).join(''))
+}
+
+async function measureIdle(shop: Shop): Promise<void> {
+  const cpu = meterCpu(shop.cluster.pids)
+  await sleep(RUN_MS)
+  console.log(`While idle, the nodes together use ${formatFigure((100_000 * cpu().total) / RUN_MS)} % of a core`)
+}
+
+async function measureReturn(shop: Shop): Promise<void> {
+  await shop.killLeader()
+  const seconds = await secondsOf(async () => {
+    await Promise.all(Array.from({ length: count }, () => shop.notify()))
+    await shop.delivered()
+  })
+  console.log(
+    `Seconds from the kill of the leader until each customer has a new message: ${judged(seconds, RETURN_SECONDS_MAX)}`,
+  )
+}
+
+async function secondsOf(run: () => Promise<void>): Promise<number> {
+  const startMs = performance.now()
+  await run()
+  return (performance.now() - startMs) / 1_000
+}
+
+function judged(figure: number, most: number): string {
+  if (figure <= most) return formatFigure(figure)
+  process.exitCode = 1
+  return `${formatFigure(figure)}, above the goal of ${most}`
+}
