@@ -63,9 +63,11 @@ it('lets a customer follow only the jobs that it has sent, also in a later sessi
     for (const method of ['status', 'result', 'get', 'flowOf'] as const)
       await expect(orders(bob)[method](id), method).rejects.toMatchObject(forbidden)
     await expect(orders(bob).watch(id).next()).rejects.toMatchObject(forbidden)
+    expect((await orders(bob).watch({ dedupId: 'first' }).next()).value).toEqual({ state: 'unknown' })
     expect(await orders(bob).status({ dedupId: 'first' })).toEqual({ state: 'unknown' })
   }
   expect(await orders(again).status(id)).toMatchObject({ state: 'waiting', id })
+  expect((await orders(again).watch(id).next()).value).toMatchObject({ state: 'waiting', id })
   await refusesBob()
 
   // A cursor names the messages that are still sought.
@@ -185,4 +187,14 @@ it('explains and changes patterns with placeholders in the CLI, and exports them
   await root.admin.removeUser('customer')
   await root.admin.importDefinitions(definitions)
   expect(await root.admin.users()).toMatchObject([{ rights, denied: { subscribe: ['inbox.eve.#'] } }])
+})
+
+it('lets a customer watch only its own store', async () => {
+  const { root, logIn } = await start()
+  await root.admin.setUser('customer', { rights: { read: ['carts.{{sub}}'] } })
+  for (const name of ['carts.ann', 'carts.bob']) await root.store(name).declare()
+  const ann = await logIn('ann')
+  const onCurrent = () => root.store('carts.ann').set('teapot', 1)
+  expect((await ann.store('carts.ann').watch(undefined, { onCurrent }).next()).value).toMatchObject({ key: 'teapot' })
+  await expect(ann.store('carts.bob').watch(undefined, { onCurrent }).next()).rejects.toMatchObject(forbidden)
 })
