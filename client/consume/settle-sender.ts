@@ -268,6 +268,11 @@ export class SettleSender {
     await Promise.all(batches.map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }
 
+  /** Whether the cluster has confirmed every settle so far. */
+  get isIdle(): boolean {
+    return this.#items.length === 0 && this.#inFlight.size === 0
+  }
+
   /** Resolves when the cluster has confirmed every settle that was sent so far. */
   async answered(): Promise<void> {
     await Promise.all([...this.#inFlight].map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))

@@ -172,6 +172,11 @@ export class Sequencer {
     return this.#frames.size > 0 && this.#oldestPending() === undefined
   }
 
+  /** Whether the cluster has answered every item, including those for which no caller waits any more. */
+  get isIdle(): boolean {
+    return this.#frames.size === 0 && this.#oldestPending() === undefined
+  }
+
   isSent(item: Outgoing): boolean {
     for (const { items } of this.#frames) if (items.includes(item)) return true
     return false

@@ -151,6 +151,11 @@ export class RawClient {
     return this.#session.sqsReceives.receive(options, signal)
   }
 
+  /** Whether the cluster has answered all publishes, commands and settlements so far. */
+  get isIdle(): boolean {
+    return this.#session.publisher.sequencer.isIdle && this.#context.settles.isIdle
+  }
+
   /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the command deadline. */
   async settled(): Promise<void> {
     const { clock, commandTimeoutMs, settles } = this.#context

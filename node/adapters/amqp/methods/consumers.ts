@@ -14,6 +14,7 @@ import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { StreamCounts } from '../../../../wire/model/stream.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
+import { isStillEmpty, looksEmpty } from '../../shared/empty-polls.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
@@ -151,6 +152,10 @@ export class Consumers {
 
   async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
     const name = this.#context.host.fullName(queue)
+    // The log orders the poll after this connection's pending publishes and requeues. It also outlasts an election.
+    const mayBeEmpty = this.#raw.isIdle && looksEmpty(this.#view, name)
+    if (mayBeEmpty && (await isStillEmpty(this.#services.cluster, this.#view, name).catch(() => false)))
+      return { name: 'basic.get-empty' }
     const delivery = await this.#raw.receive(name).catch((error: unknown) => {
       if (streamBehind(this.#view, name, error)) throw notForStreams(this.#context.host, 'basic.get', queue)
       throw ofQueue(this.#context.host, error, queue)

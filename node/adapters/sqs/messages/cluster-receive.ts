@@ -3,6 +3,7 @@
  * empty queue needs no command, and concurrent calls on a standard queue share one command.
  */
 import type { ReceivedMessage } from '../../../../client/raw/index.ts'
+import { isStillEmpty, looksEmpty } from '../../shared/empty-polls.ts'
 import type { Call } from '../operation.ts'
 import { Merger } from './merger.ts'
 
@@ -31,10 +32,9 @@ export async function receiveFromCluster(call: Call, options: ReceiveOptions): P
   const { client, host, signal } = call
   const { queue, max, visibilityTimeoutMs, waitMs } = options
   const info = call.view.queueInfo(queue)
-  if (findsNothing(call, options, info)) {
-    await host.cluster.catchUp()
-    if (findsNothing(call, options, call.view.queueInfo(queue))) return []
-  }
+  // A receive with a request id may be a retry, which gets its earlier messages again.
+  const isPoll = waitMs === 0 && !options.requestId
+  if (isPoll && looksEmpty(call.view, queue) && (await isStillEmpty(host.cluster, call.view, queue))) return []
   if (!mayShare(options, info)) return await client.sqsReceive(options, signal)
   const share = await sharedReceives.add(client, `${visibilityTimeoutMs} ${queue}`, max, max, async (wanted) => {
     const total = wanted.reduce((sum, each) => sum + each)
@@ -50,16 +50,6 @@ export async function receiveFromCluster(call: Call, options: ReceiveOptions): P
   // not be empty. For example, a possible poison message is delivered alone, even if the merged receive asked for more.
   const isFinal = share !== undefined && (share.length > 0 || waitMs === 0)
   return isFinal ? share : await client.sqsReceive(options, signal)
-}
-
-/**
- * Whether the local replica shows that the receive would get nothing and change nothing, so that it needs no log entry.
- * Always false with a request id, since the receive may be a retry that gets its earlier messages again. Also false for
- * an exclusive queue, since the cluster may refuse the receive.
- */
-function findsNothing({ view }: Call, { queue, waitMs, requestId }: ReceiveOptions, info: QueueInfo): boolean {
-  if (waitMs > 0 || requestId || info?.ready !== 0 || info.exclusive) return false
-  return view.isEmpty(queue) === true && view.needsRenewal(queue) === false
 }
 
 /**
