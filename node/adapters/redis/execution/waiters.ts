@@ -69,9 +69,16 @@ interface Waiting {
   isEarly: boolean
 }
 
+/** Blocked commands that compete for the messages of one key, oldest first. One that does not compete is alone. */
+interface Line {
+  readonly name: string
+  readonly waiting: Set<Waiting>
+}
+
 /** The blocked commands that wait for one list or stream. */
 interface Watched {
-  readonly all: Set<Waiting>
+  /** By `Blocked.competition`, or by the command itself if it has none. */
+  readonly lines: Map<string | Waiting, Line>
   readonly unwatch: () => void
   renewal?: { readonly expiresMs: number; readonly cancel: () => void } | undefined
 }
@@ -79,7 +86,8 @@ interface Watched {
 export class Waiters {
   readonly #redis: Pick<RedisServices, 'watch'>
   readonly #byName = new Map<string, Watched>()
-  readonly #changed = new Set<string>()
+  /** The keys that have changed, and the lines in which a command has blocked again or ended. */
+  readonly #changed = new Set<string | Line>()
   #cancelCheck = () => {}
   #size = 0
 
@@ -96,21 +104,15 @@ export class Waiters {
     const { names } = first
     const waiting: Waiting = { blocked: first, view, wake: undefined, isEarly: false }
     if (this.#size++ === 0) this.#checkLater()
-    for (const name of names) {
-      const known = this.#byName.get(name) ?? {
-        all: new Set(),
-        unwatch: this.#redis.watch(name, () => this.#note(name)),
-      }
-      this.#byName.set(name, known)
-      known.all.add(waiting)
-    }
+    const competition = first.competition ?? waiting
+    const lines = [...new Set(names)].map((name) => this.#join(name, competition, waiting))
     return {
       next: (blocked) =>
         new Promise((resolve) => {
           waiting.blocked = blocked
           waiting.wake = resolve
           waiting.isEarly = false
-          for (const name of names) this.#note(name)
+          for (const line of lines) this.#note(line)
         }),
       get isEarly() {
         return waiting.isEarly
@@ -118,7 +120,7 @@ export class Waiters {
       wake: () => wake(waiting),
       end: () => {
         if (--this.#size === 0) this.#cancelCheck()
-        for (const name of names) this.#remove(name, waiting)
+        for (const line of lines) this.#leave(line, competition, waiting)
       },
     }
   }
@@ -136,10 +138,25 @@ export class Waiters {
     wake(waiting)
   }
 
-  #remove(name: string, waiting: Waiting): void {
-    const known = this.#byName.get(name)
-    known?.all.delete(waiting)
-    if (known === undefined || known.all.size > 0) return this.#note(name)
+  #join(name: string, competition: string | Waiting, waiting: Waiting): Line {
+    const known = this.#byName.get(name) ?? {
+      lines: new Map<string | Waiting, Line>(),
+      unwatch: this.#redis.watch(name, () => this.#note(name)),
+    }
+    const line = known.lines.get(competition) ?? { name, waiting: new Set() }
+    this.#byName.set(name, known)
+    known.lines.set(competition, line)
+    line.waiting.add(waiting)
+    return line
+  }
+
+  #leave(line: Line, competition: string | Waiting, waiting: Waiting): void {
+    if (!line.waiting.delete(waiting)) return
+    if (line.waiting.size > 0) return this.#note(line)
+    const { name } = line
+    const known = this.#byName.get(name)!
+    known.lines.delete(competition)
+    if (known.lines.size > 0) return
     known.unwatch()
     known.renewal?.cancel()
     this.#byName.delete(name)
@@ -147,8 +164,8 @@ export class Waiters {
 
   #checkLater(): void {
     this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
-      for (const [name, { all }] of this.#byName) {
-        for (const waiting of all) {
+      for (const [name, { lines }] of this.#byName) {
+        for (const waiting of [...lines.values()].flatMap((line) => [...line.waiting])) {
           if (!waiting.view.may('read', name) || waiting.view.whyUnusable(name) !== undefined) wake(waiting)
         }
         this.#note(name)
@@ -157,24 +174,27 @@ export class Waiters {
     })
   }
 
-  #note(name: string): void {
+  #note(changed: string | Line): void {
     if (this.#changed.size === 0) nextTick(() => this.#wakeAll())
-    this.#changed.add(name)
+    this.#changed.add(changed)
   }
 
   #wakeAll(): void {
-    const names = [...this.#changed]
+    const linesOf = (changed: string | Line) =>
+      typeof changed === 'string' ? [...(this.#byName.get(changed)?.lines.values() ?? [])] : [changed]
+    const lines = new Set([...this.#changed].flatMap(linesOf))
     this.#changed.clear()
-    for (const name of names) {
-      /** How many more blocked commands this key can serve, for each value of `Blocked.competition`. */
-      const left = new Map<string | undefined, number>()
-      for (const waiting of this.#byName.get(name)?.all ?? []) {
-        const { competition, available } = waiting.blocked
-        const count = (competition === undefined ? undefined : left.get(competition)) ?? available(name)
-        left.set(competition, count - 1)
-        if (count > 0) wake(waiting)
+    for (const line of lines) {
+      const { name } = line
+      /** How many more blocked commands of the line this key can serve. */
+      let left: number | undefined
+      for (const waiting of line.waiting) {
+        left ??= waiting.blocked.available(name)
+        if (left-- <= 0) break
+        wake(waiting)
       }
-      if (left.has(POP)) this.#renewLater(name, this.#byName.get(name)!)
+      const watched = this.#byName.get(name)
+      if (watched?.lines.get(POP) === line) this.#renewLater(name, watched)
     }
   }
 
@@ -196,9 +216,8 @@ export class Waiters {
   }
 }
 
-function popperOf({ all }: Watched): Waiting | undefined {
-  for (const waiting of all) if (waiting.blocked.competition === POP) return waiting
-  return undefined
+function popperOf({ lines }: Watched): Waiting | undefined {
+  return lines.get(POP)?.waiting.values().next().value
 }
 
 function wake(waiting: Waiting): void {
