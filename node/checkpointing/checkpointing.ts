@@ -18,6 +18,7 @@ import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
 import type { EntrySource } from '../replica/body-reader.ts'
 import type { CheckpointKeeper } from '../replica/ports.ts'
+import type { GroupLog } from '../storage/group/group-log.ts'
 import { BodyFetcher } from './body-fetcher.ts'
 import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'
@@ -46,7 +47,7 @@ export interface CheckpointingOptions
   readonly peerTimeoutMs: number
   readonly random: () => number
   readonly checkpoints: CheckpointStore
-  readonly log: EntryStore
+  readonly log: EntryStore & Pick<GroupLog, 'readPart'>
   readonly machine: Machine
   readonly segments: SegmentKeeper
   readonly driver: RaftDriver
@@ -170,6 +171,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       entry: (index) => driver.entry(index),
       appliedIndex: () => driver.status().appliedIndex,
       readEntries: (from, bytesMax) => log.readHeld(from, bytesMax),
+      readPart: (index, part) => log.readPart(index, part.entryBytes, part.start, part.bytes),
       recover: (index, done) => this.#recover(index, done),
       isLost: (index) => this.#repair.isLost(index, options.machine.appliedIndex),
     }

@@ -27,6 +27,13 @@ const CACHE_BYTES_MAX = 16 * READ_BYTES_MAX
 /** The maximum number of reads at a time. With more, the log's syncs could queue behind them in the thread pool. */
 const READS_MAX = 2
 
+/** Some bytes of an entry's data. Compaction shortens an entry, so its size tells whether they are still at `start`. */
+export interface EntryPart {
+  readonly entryBytes: number
+  readonly start: number
+  readonly bytes: number
+}
+
 export interface EntrySource {
   /** Returns the log entry with this index if Raft has it in memory. */
   entry(index: number): Entry | undefined
@@ -34,6 +41,8 @@ export interface EntrySource {
   appliedIndex(): number
   /** Reads entries from `from` on, in order, applied or not. Entries that this node does not hold are left out. */
   readEntries(from: number, bytesMax: number): Promise<Entry[]>
+  /** Reads some bytes of an entry's data, without verifying them. Undefined if they are not on disk. */
+  readPart?(index: number, part: EntryPart): Promise<Buffer | undefined>
   /**
    * Fetches from a peer an entry that this node does not hold. Calls back with true when the entry can be read, or with
    * false when no message needs it any more.
@@ -70,6 +79,11 @@ export class BodyReader {
     if (recent !== undefined) return recent
     this.#wasCacheUsed = true
     return this.#cache.get(index)
+  }
+
+  /** Whether the entry is in memory because it was read back from the log. */
+  wasRead(index: number): boolean {
+    return this.#cache.has(index)
   }
 
   isLost(index: number): boolean {
@@ -118,6 +132,11 @@ export class BodyReader {
   async readOne(from: number): Promise<Entry[]> {
     const entry = this.get(from)
     return entry === undefined ? await this.read(from, 1) : [entry]
+  }
+
+  /** Resolves with undefined if the bytes cannot be read. A read of the whole entry then reports the cause. */
+  async readPart(index: number, part: EntryPart): Promise<Buffer | undefined> {
+    return await this.#source.readPart?.(index, part).catch(() => undefined)
   }
 
   #next(): void {

@@ -42,6 +42,24 @@ it('A value that the only member has lost is an error, not an absent key, until 
   expect(await cluster.run(store.get('k'))).toMatchObject({ value: 1 })
 })
 
+it('A value that is read without its log entry is verified, and outlasts damage to its neighbours', async () => {
+  const cluster = await Cluster.start({ nodes: 1 })
+  const store = cluster.client.store('marks')
+  await cluster.run(store.declare())
+  const keys = Array.from({ length: 50 }, (_, i) => `k${i}`)
+  await cluster.run(Promise.all([store.set('damaged', VALUE), ...keys.map((key) => store.set(key, `of ${key}`))]))
+  await cluster.append(5)
+  await cluster.checkpoint()
+  await cluster.run(store.get('k0'))
+  // The node drops the entries that it has cached.
+  await cluster.pass(15_000)
+  corruptInLog(cluster.leader, VALUE)
+  const values = await cluster.run(Promise.all(keys.map((key) => store.get(key))))
+  expect(values.map((each) => each?.value)).toEqual(keys.map((key) => `of ${key}`))
+  const outcomes = await cluster.run(Promise.allSettled([store.get('damaged'), store.get('absent')]))
+  expect(outcomes).toMatchObject([{ reason: { code: 'OffsetGone' } }, { status: 'fulfilled' }])
+})
+
 it('A lost message of a key is a gap for its reader', async () => {
   const cluster = await Cluster.start({ nodes: 1 })
   const log = cluster.client.stream('log')

@@ -12,7 +12,6 @@ import { isLongPoll, type Query } from '../../../wire/frames/queries.ts'
 import { CLIENT_FRAME_BYTES_MAX, encodeSessionFrame } from '../../../wire/frames/session.ts'
 import type { StreamCursor } from '../../../wire/model/stream.ts'
 import { Access } from '../../auth/access.ts'
-import { within } from '../../base/clock.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
@@ -26,15 +25,10 @@ import { JobReads } from './jobs/reads.ts'
 import { type JobOutcome, JobWaits } from './jobs/waits.ts'
 import type { Listings } from './listings.ts'
 import { QueryPermissions } from './permissions.ts'
+import { SerialReads } from './serial-reads.ts'
 import { ANSWER_BYTES_MAX, tooLong } from './sized-answers.ts'
 import { EncodedAnswer, type Parsed, type QueriesNode, type QueryContext, type QueryServices } from './table/row.ts'
 import { type ParsedQuery, parse, rowOf } from './table/table.ts'
-
-/**
- * The reads of a session normally run one at a time. If the cluster has a bucket, a read waits at most this long for
- * the previous read.
- */
-const BUCKET_WAIT_MS = 50
 
 /** `isLarge` tells whether the answer may exceed `ANSWER_BYTES_MAX`. */
 interface Reply {
@@ -52,11 +46,7 @@ export class Queries implements QueryHandler {
   readonly #services: QueryServices
   /** Caches the query context of each session, since a client may send very many queries, such as one for each job. */
   readonly #contexts = new WeakMap<ClientSession, QueryContext>()
-  /**
-   * The last asynchronous read of each session. A session's reads run one at a time, since each may hold a message of
-   * maximum size in memory.
-   */
-  readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
+  readonly #serial: SerialReads
 
   constructor(
     replica: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
@@ -69,6 +59,7 @@ export class Queries implements QueryHandler {
     const { machine } = replica
     const sources = { replica, bodies, segments: () => node.segments.reader, clock }
     this.#replica = replica
+    this.#serial = new SerialReads(machine, clock)
     this.partitions = new PartitionReader(sources)
     this.streams = new StreamReads(sources, this.partitions)
     this.redis = new RedisGateway(sources, this.partitions)
@@ -115,9 +106,12 @@ export class Queries implements QueryHandler {
         if (!row.isCheckedOnce) row.permission(due, permissions)
         return row.answer(due, context, { outcome, audit: (result) => audit?.write(result) })
       }
-      if (applies(row.isSerial))
-        this.#serialize(session, async () => await read()).then((value) => ready(() => value), fail)
-      else ready(read)
+      if (!applies(row.isSerial)) return ready(read)
+      const start = async () => await read()
+      const reading = row.isSmall?.(due, context)
+        ? this.#serial.runSmall(session, start)
+        : this.#serial.run(session, start)
+      reading.then((value) => ready(() => value), fail)
     }
     const answer = () => (row.wait && isLongPoll(query) ? row.wait(query, context, run) : run(query))
     if (query.consistent !== true) return answer()
@@ -135,7 +129,7 @@ export class Queries implements QueryHandler {
     return new Promise((resolve) => {
       if (!scheduler.take()) throw tooManyQueries()
       this.streams.whenReadable(name, cursor, (unseen) => {
-        const reading = this.#serialize(session, () => {
+        const reading = this.#serial.run(session, () => {
           check()
           return this.streams.read(name, unseen)
         })
@@ -159,20 +153,6 @@ export class Queries implements QueryHandler {
       this.#contexts.set(session, context)
     }
     return context
-  }
-
-  /**
-   * Runs `read` after the session's previous read has finished. If the bucket has objects, a slow read may be waiting
-   * for a download, so it delays the next read by at most `BUCKET_WAIT_MS`.
-   */
-  #serialize<Value>(session: ClientSession, read: () => Promise<Value>): Promise<Value> {
-    const last = this.#readings.get(session) ?? Promise.resolve()
-    const readWhenSendable = () => session.untilSendable()?.then(read) ?? read()
-    const reading = last.then(readWhenSendable, readWhenSendable)
-    const untilSlow = () => within(this.#services.clock, BUCKET_WAIT_MS, reading).catch(() => {})
-    const mayDownload = Boolean(this.#services.machine.bucket.current?.totals.objects)
-    this.#readings.set(session, mayDownload ? last.then(untilSlow, untilSlow) : reading)
-    return reading
   }
 }
 

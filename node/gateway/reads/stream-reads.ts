@@ -22,13 +22,14 @@ import {
 } from '../../../wire/model/stream.ts'
 import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import { within } from '../../base/clock.ts'
-import type { Machine, ReadPlan } from '../../machine/index.ts'
+import type { CompactedRow, Machine, ReadPlan, StoreView } from '../../machine/index.ts'
 import { isCopiedWhenSent } from '../../net/frame-socket.ts'
 import { prefetchPartitions } from '../../streams/prefetch.ts'
 import { KeyCounts } from './compacted/key-counts.ts'
 import { CompactedReads } from './compacted/reads.ts'
 import { Followers } from './followers.ts'
 import { readChain } from './key-chain.ts'
+import { KeyWatch } from './key-watch.ts'
 import {
   messagesMissingError,
   noSuchStreamError,
@@ -37,6 +38,7 @@ import {
   type PartitionReader,
   type PartitionReaderOptions,
 } from './partition-reader.ts'
+import { SMALL_VALUE_BYTES_MAX, StoreValues } from './store-values.ts'
 
 /** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
 const WAIT_MS_MAX = 5_000
@@ -52,6 +54,8 @@ export class StreamReads {
   readonly #machine: Pick<Machine, 'streams' | 'bucket' | 'redis'>
   readonly #reader: PartitionReader
   readonly #compacted: CompactedReads
+  readonly #keyWatch: KeyWatch
+  readonly #values: StoreValues
 
   constructor(options: PartitionReaderOptions, reader: PartitionReader) {
     this.#options = options
@@ -60,6 +64,8 @@ export class StreamReads {
     this.keyCounts = new KeyCounts(options, reader)
     this.followers = new Followers(options.clock)
     this.#compacted = new CompactedReads(options, reader)
+    this.#keyWatch = new KeyWatch(this.#machine, reader)
+    this.#values = new StoreValues(options.bodies)
   }
 
   /** Returns the stream's info. With `wallMs` it includes each partition's first offset at or after that time. */
@@ -102,13 +108,17 @@ export class StreamReads {
       return void within(this.#options.clock, Math.min(cursor.waitMs, WAIT_MS_MAX), download).then(() => done(unseen))
     }
     const end = (isOver: boolean) => {
+      // Skip the writes of other keys. Otherwise their removal would count as a gap for this reader.
+      const checkedTo = keyWait?.checkedTo() ?? 0
+      if (checkedTo > 0 && checkedTo > unseen.offsets[0]!) unseen = { ...cursor, offsets: [checkedTo] }
       if (!isOver && !isReadable()) return
       cancel()
       unwatch()
       done(unseen)
     }
     const cancel = this.#options.clock.setTimer(Math.min(cursor.waitMs, WAIT_MS_MAX), () => end(true))
-    const unwatch = this.#reader.watch(name, end)
+    const keyWait = this.#keyWatch.add(name, cursor, end)
+    const unwatch = keyWait?.cancel ?? this.#reader.watch(name, end)
   }
 
   async read(name: string, cursor: StreamCursor): Promise<CursorPage> {
@@ -127,27 +137,49 @@ export class StreamReads {
     return { ...pageOf(offsets, page, searched), isAtEnd: searched.isAtEnd }
   }
 
+  /** Whether the key's value is so small, or missing, that a session may read several such at a time. */
+  isSmallValue(name: string, key: string): boolean {
+    return (this.#machine.streams.storeOf(name)?.get(key)?.bytes ?? 0) <= SMALL_VALUE_BYTES_MAX
+  }
+
   async storedValue(name: string, key: string): Promise<StoredValue | null> {
+    const found = this.#findValue(name, key)
+    if (found === undefined) return null
+    const message = await this.#values.read(found.store, found.row)
+    return message === undefined ? await this.#readWithEntry(name, key) : { ...found.fields, message }
+  }
+
+  #findValue(
+    name: string,
+    key: string,
+  ): { store: StoreView; row: CompactedRow; fields: Omit<StoredValue, 'message'> } | undefined {
+    const store = this.store(name)
+    const row = store.get(key)
+    if (row === undefined) return undefined
+    const expiresMs = this.#machine.streams.expiryOf(row)
+    const { offset, wallMs } = row
+    if (!Number.isFinite(expiresMs)) return { store, row, fields: { offset, wallMs } }
+    // After an outage, a read may come before the entries that count the downtime and remove the value.
+    const isExpired = expiresMs + EXPIRY_TOLERANCE_MS < (this.#options.replica.wallNow?.() ?? 0)
+    return isExpired ? undefined : { store, row, fields: { offset, wallMs, expiresMs } }
+  }
+
+  async #readWithEntry(name: string, key: string): Promise<StoredValue | null> {
     const { plan, messages, lost } = await this.#reader.readPlanned(name, () => {
-      const row = this.store(name).get(key)
-      const expiresMs = row === undefined ? 0 : this.#machine.streams.expiryOf(row)
-      // After an outage, a read may come before the entries that count the downtime and remove the value.
-      if (row === undefined || expiresMs + EXPIRY_TOLERANCE_MS < (this.#options.replica.wallNow?.() ?? 0))
-        return { ranges: [] }
-      const { offset, index, position, wallMs, value } = row
+      const found = this.#findValue(name, key)
+      if (found === undefined) return { ranges: [] }
+      const { offset, index, position, wallMs, value } = found.row
       const resident = value !== undefined && { resident: { key, wallMs, value } }
-      const expiry = Number.isFinite(expiresMs) && { expiresMs }
-      return {
-        ranges: [{ partition: 0, offset, count: 1, index, position, ...resident }],
-        value: { offset, wallMs, ...expiry },
-      }
+      return { ranges: [{ partition: 0, offset, count: 1, index, position, ...resident }], found }
     })
     if (lost)
       throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)
-    return plan.value === undefined ? null : { ...plan.value, message: messages[0]!.message }
+    if (plan.found === undefined) return null
+    this.#values.noteAround(plan.found.store, plan.found.row)
+    return { ...plan.found.fields, message: messages[0]!.message }
   }
 
-  store(name: string): NonNullable<ReturnType<Machine['streams']['storeOf']>> {
+  store(name: string): StoreView {
     const store = this.#machine.streams.storeOf(name)
     if (store !== undefined) return store
     if (this.#machine.streams.info(name) !== undefined) throw new MeshError('Precondition', notAStoreText(name))

@@ -19,10 +19,11 @@ import { extraCopyBytes } from '../queries/streams/copies.ts'
 import { streamCountsOf } from '../queries/streams/descriptions.ts'
 import {
   compactedOffsetsAtTime,
-  keysFrom,
   locationOf,
   planCleanedRead,
   planCompactedRead,
+  StoreView,
+  writtenKeysOf,
 } from '../queries/streams/keys.ts'
 import { identityOf, metadataOf, planRead, streamInfoOf } from '../queries/streams/streams.ts'
 import type { State, Stream } from '../state/state.ts'
@@ -62,11 +63,8 @@ export class StreamsView extends View {
   )
   /** The result is valid only until the next log entry is applied. */
   readonly partitionsOf = this.#byName((stream): StreamOffsets => stream)
-  readonly storeOf = this.#byName(({ kind, compacted }) =>
-    kind === 'store'
-      ? { get: compacted!.getVisible.bind(compacted), keys: keysFrom.bind(undefined, compacted!) }
-      : undefined,
-  )
+  readonly storeOf = this.#byName(({ kind, compacted }) => (kind === 'store' ? new StoreView(compacted!) : undefined))
+  readonly writtenKeys = this.#byName(writtenKeysOf)
   /** When the value of a store expires, by the cluster's clock. Infinity if it has no TTL. */
   expiryOf(row: { readonly expiresMs: number }): number {
     const { clockMs, timeMs, downtime } = this.state

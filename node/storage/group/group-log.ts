@@ -242,6 +242,18 @@ export class GroupLog implements LogStorage, PlacementSink {
     }
   }
 
+  /**
+   * Reads `bytes` bytes of a stored entry's data, from `start` on. The caller must verify them. Undefined if the entry is
+   * not on disk with the size `entryBytes`.
+   */
+  async readPart(index: LogIndex, entryBytes: number, start: number, bytes: number): Promise<Buffer | undefined> {
+    if (this.#shared.failure !== undefined) throw this.#shared.failure
+    const placement = new PlacementBuilder()
+    if (this.held.collect(index, 0, placement, index) !== entryBytes) return undefined
+    const offset = placement.offsets[0]! + RECORD_HEADER_BYTES + start
+    return await this.#shared.reader.readPart({ sequence: placement.sequences[0]!, offset, bytes })
+  }
+
   /** Whether a truncation or reset is not synced yet, so that a restart now might recover the discarded entries. */
   get isVoiding(): boolean {
     return this.#voiding > 0

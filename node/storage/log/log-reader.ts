@@ -1,5 +1,5 @@
 /**
- * Reads entries back from the segments. One disk read fetches records that are stored near each other, and every byte
+ * Reads entries back from the segments. One disk read fetches records that are stored near each other, and every entry
  * that is returned has passed its checksum. A sector that the disk cannot read costs the records that are stored on it,
  * and no others.
  *
@@ -18,6 +18,11 @@ import { readAround } from './unreadable.ts'
 
 /** The most concurrent reads. Each occupies one of the 4 threads of Node's thread pool. */
 const READS_MAX = 2
+/**
+ * This many reads of parts count as one read. They are short, and starting them together halves their CPU time, most of
+ * which goes into waking threads.
+ */
+const PARTS_PER_READ = 4
 /** A gap of up to this many bytes between two wanted records is read too: that costs less than a second read. */
 const GAP_BYTES_MAX = 64 * 1024
 /** Size of one disk read, unless a single record is larger. */
@@ -30,14 +35,16 @@ const OPEN_FILES_MAX = 8
 
 export type OnCorrupt = (index: LogIndex, location: RecordLocation, error: DamagedLogError) => void
 
+/** A byte range of a segment. */
+interface Part extends RecordLocation {
+  readonly bytes: number
+}
+
 /**
  * One disk read: a byte range of a segment. It covers the requested records at the positions `from` to `to` (exclusive)
  * of the request, and the gaps between them.
  */
-interface Span {
-  readonly sequence: number
-  readonly offset: number
-  readonly bytes: number
+interface Span extends Part {
   readonly from: number
   readonly to: number
 }
@@ -55,6 +62,8 @@ export class LogReader {
   readonly #inProgress = new Set<Promise<void>>()
   /** The open segments, in order of last use. */
   readonly #open = new Map<number, OpenSegment>()
+  /** The reads of parts that wait for their turn, if a further one may join them. */
+  #joinable: { readonly parts: Part[]; readonly read: Promise<Buffer[]> } | undefined
 
   constructor(files: Files, directory: string, identity: LogIdentity) {
     this.#files = files
@@ -92,6 +101,26 @@ export class LogReader {
         from = span.to
       }
     })
+  }
+
+  /** Reads a part of a record. The caller must verify the bytes, which may be fewer. Rejects like `read`. */
+  async readPart(part: Part): Promise<Buffer> {
+    const parts: Part[] = []
+    this.#joinable ??= { parts, read: this.#run(() => this.#readParts(parts)) }
+    const joined = this.#joinable
+    const count = joined.parts.push(part)
+    if (count === PARTS_PER_READ) this.#joinable = undefined
+    return (await joined.read)[count - 1]!
+  }
+
+  async #readParts(parts: readonly Part[]): Promise<Buffer[]> {
+    // Let the reads that are requested at the same time join.
+    await undefined
+    if (this.#joinable?.parts === parts) this.#joinable = undefined
+    const reads = parts.map((part) => this.#readSpan(part, Buffer.allocUnsafe(part.bytes)))
+    // Even if one fails, no file may be closed before the others have ended.
+    await Promise.allSettled(reads)
+    return await Promise.all(reads)
   }
 
   #run<T>(task: () => Promise<T>): Promise<T> {
@@ -132,7 +161,7 @@ export class LogReader {
     await Promise.allSettled(open.map(async ({ file }) => (await file).close()))
   }
 
-  async #readSpan(span: Span, buffer: Buffer): Promise<Buffer> {
+  async #readSpan(span: Part, buffer: Buffer): Promise<Buffer> {
     const segment = this.#use(span.sequence)
     let read: number
     try {
@@ -194,7 +223,7 @@ export class LogReader {
     entries.push({ index, term, type, data })
   }
 
-  #path({ sequence }: Span): string {
+  #path({ sequence }: Part): string {
     return join(this.#directory, segmentName(sequence))
   }
 }

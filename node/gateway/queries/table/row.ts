@@ -48,6 +48,8 @@ export interface QueryRow<Fields, Value> {
    * which may be of maximum size, or takes many event-loop turns.
    */
   readonly isSerial?: true | ((query: Parsed<Fields>) => boolean)
+  /** For a serial query: whether its answer is so small that it may be read together with other small ones. */
+  readonly isSmall?: (query: Parsed<Fields>, context: QueryContext) => boolean
   /** Called before a consistent query waits for the replica to catch up. */
   readonly beforeBarrier?: (query: Parsed<Fields>, context: QueryContext) => void
   /** For a long poll: waits until the query can be answered, and then calls `done` with the updated query. */

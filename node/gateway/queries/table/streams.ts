@@ -86,6 +86,7 @@ export const streamQueries = {
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
+    isSmall: ({ name, key = '' }, { streams }) => streams.isSmallValue(name, key),
     answer: ({ name, key = '' }, { streams }) => streams.storedValue(name, key),
   },
   storeKeys: {

@@ -4,11 +4,13 @@ import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import { isLongName } from '../../../redis-keyspace/base/names.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
-import type { CompactedMessages } from '../../stream/compacted.ts'
+import type { CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
 import { isHidden } from '../../stream/key-directory.ts'
+import type { KeyRow } from '../../stream/key-offsets.ts'
+import type { OffsetList } from '../../stream/offset-list.ts'
 import type { StreamRange } from '../../stream/tail.ts'
 import { planRows, SCAN_ROWS_MAX } from './rows.ts'
-import { planRanges, type ReadPlan, rangeAt } from './streams.ts'
+import { identityOf, planRanges, type ReadPlan, rangeAt } from './streams.ts'
 
 const KEYS_MAX = 4_096
 
@@ -86,21 +88,67 @@ export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): 
   return partitions.map(({ compacted, next }) => compacted!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }
 
-/**
- * Lists keys in the order of their last writes. So a key that is written during a listing appears again, and no key is
- * skipped.
- */
-export function keysFrom({ rows }: CompactedMessages, prefix: string, from: number): StoreKeys {
-  const keys: string[] = []
-  let scanned = 0
-  for (const row of rows.from(from)) {
-    if (++scanned > SCAN_ROWS_MAX || keys.length === KEYS_MAX) return { keys, next: row.offset }
-    const isValue =
-      row.replacedBy === Number.POSITIVE_INFINITY &&
-      !row.isTombstone &&
-      !isHidden(row.value) &&
-      !(row.index === 0 && isLongName(row.key))
-    if (isValue && row.key.startsWith(prefix)) keys.push(row.key)
+/** Tells which keys were written from an offset on. It is valid only until the next log entry is applied. */
+export interface WrittenKeys {
+  readonly identity: string
+  readonly isStore: boolean
+  readonly rows: Pick<OffsetList<KeyRow>, 'from'>
+  /** The offset up to which readers can read. */
+  readonly end: number
+  /** Whether `rows` has a row for each key that has changed for readers from this offset on. */
+  isCompleteFrom(offset: number): boolean
+}
+
+/** Undefined unless the stream is a store or has `keys`. */
+export function writtenKeysOf(stream: Stream): WrittenKeys | undefined {
+  const { kind, compacted, keys, partitions } = stream
+  const isStore = kind === 'store'
+  const rows = (isStore ? compacted : keys)?.rows
+  if (rows === undefined || partitions.length > 1) return undefined
+  const { first, stable, next } = partitions[0]!
+  const completeFrom = isStore ? compacted!.completeFrom : first
+  return {
+    identity: identityOf(stream),
+    isStore,
+    rows,
+    end: stable,
+    isCompleteFrom: (offset) => offset >= completeFrom && stable === next,
   }
-  return { keys }
+}
+
+/** A live view of the values of a store. */
+export class StoreView {
+  readonly #messages: CompactedMessages
+
+  constructor(messages: CompactedMessages) {
+    this.#messages = messages
+  }
+
+  /** The values, replaced values and tombstones, by offset. The object is the same for as long as the store is. */
+  get rows(): Pick<OffsetList<CompactedRow>, 'from' | 'size'> {
+    return this.#messages.rows
+  }
+
+  get(key: string): CompactedRow | undefined {
+    return this.#messages.getVisible(key)
+  }
+
+  /**
+   * Lists keys in the order of their last writes. So a key that is written during a listing appears again, and no key
+   * is skipped.
+   */
+  keys(prefix: string, from: number): StoreKeys {
+    const keys: string[] = []
+    let scanned = 0
+    for (const row of this.rows.from(from)) {
+      if (++scanned > SCAN_ROWS_MAX || keys.length === KEYS_MAX) return { keys, next: row.offset }
+      const isValue =
+        row.replacedBy === Number.POSITIVE_INFINITY &&
+        !row.isTombstone &&
+        !isHidden(row.value) &&
+        !(row.index === 0 && isLongName(row.key))
+      if (isValue && row.key.startsWith(prefix)) keys.push(row.key)
+    }
+    return { keys }
+  }
 }
