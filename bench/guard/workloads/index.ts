@@ -4,6 +4,7 @@ import { clusterWorkload } from './cluster.ts'
 import { deliverFrames, publishFrames } from './codecs.ts'
 import { machineWorkload } from './machine.ts'
 import {
+  amqpEmptyGet,
   kafkaFetch,
   kafkaProduce,
   redisLargeScript,
@@ -12,7 +13,7 @@ import {
   SCRIPT_JOBS,
   sqsSendReceiveDelete,
 } from './protocols.ts'
-import { jobStatus } from './reads.ts'
+import { jobStatus, storeGet, storeSet } from './reads.ts'
 import { atTwoSizes, type Workload } from './workload.ts'
 
 export const workloads: Readonly<Record<string, Workload>> = {
@@ -40,6 +41,13 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'three nodes, request and reply': clusterWorkload(3, 1_000, request),
   ...atTwoSizes('queue.status beside # other jobs', [2_000, 20_000], (others) =>
     clusterWorkload(1, 200, jobStatus(others), { readsLog: true }),
+  ),
+  ...atTwoSizes('store.get among # keys', [2_000, 20_000], (keys) =>
+    clusterWorkload(1, 1_000, storeGet(keys), { readsLog: true }),
+  ),
+  ...atTwoSizes('store.set beside # watchers', [50, 500], (watchers) => clusterWorkload(1, 200, storeSet(watchers))),
+  ...atTwoSizes('AMQP, an empty basic.get among # queues', [50, 500], (queues) =>
+    clusterWorkload(1, 1_000, amqpEmptyGet(queues)),
   ),
   'Kafka, produce in batches of 100': { ...clusterWorkload(3, 3_000, kafkaProduce), extraWarmUps: 30 },
   'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },

@@ -5,12 +5,18 @@
 import type { Socket } from 'node:net'
 import { batchOf, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { adapterContextOf } from '../../../node/adapter-context.ts'
+import { createHandler as amqp } from '../../../node/adapters/amqp/adapter.ts'
+import { CommandReader } from '../../../node/adapters/amqp/codec/command-reader.ts'
+import { FrameReader } from '../../../node/adapters/amqp/codec/frame-reader.ts'
+import { FrameWriter } from '../../../node/adapters/amqp/codec/frame-writer.ts'
+import type { Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { createHandler as kafka } from '../../../node/adapters/kafka/adapter.ts'
 import { createHandler as redis } from '../../../node/adapters/redis/adapter.ts'
 import type { ProtocolHandler } from '../../../node/adapters/shared/adapter.ts'
 import { adapterServicesOf } from '../../../node/adapters/shared/host.ts'
 import { createHandler as sqs } from '../../../node/adapters/sqs/adapter.ts'
 import { byteSocket } from '../../../test/system/protocols/byte-socket.ts'
+import { inGroups } from '../../in-groups.ts'
 import { RedisConnection } from '../../redis/connection.ts'
 import { SqsConnection } from '../../sqs/connection.ts'
 import type { Handle, Leader } from './cluster.ts'
@@ -19,6 +25,7 @@ const NAME = 'orders'
 const BODY = 'x'.repeat(128)
 const BATCH_RECORDS = 100
 const FETCH_BATCHES = 3
+const AMQP_FRAME_MAX = 128 * 1024
 /** The connections of Redis's and SQS's clients. Each has one call in flight. */
 const CONNECTIONS = 10
 
@@ -36,6 +43,52 @@ function connectTo(handler: Pick<ProtocolHandler, 'start' | 'serve'>, leader: Le
     handler.serve(byteSocket(server!))
     return Object.assign(byteSocket(client!), { setTimeout() {} })
   })
+}
+
+/** Opens a connection and its channel 1. The returned function sends methods, and resolves with the name of the reply. */
+async function openAmqp(leader: Leader): Promise<(channel: number, ...methods: Method[]) => Promise<string>> {
+  const socket = connectTo(amqp({ ...servicesOf(leader), options: {} }), leader, 1)[0]!
+  let onReply = (_: string) => {}
+  const reply = () =>
+    new Promise<string>((resolve) => {
+      onReply = resolve
+    })
+  const commands = new CommandReader(0, ({ name }) => onReply(name))
+  const frames = new FrameReader(AMQP_FRAME_MAX, (type, _, payload) => {
+    commands.read(type, payload)
+    return true
+  })
+  socket.on('data', (chunk) => frames.push(chunk))
+  const writer = new FrameWriter(AMQP_FRAME_MAX)
+  const call = (channel: number, ...methods: Method[]) => {
+    for (const method of methods) writer.method(channel, method, undefined)
+    socket.write(Buffer.concat(writer.take()))
+    return reply()
+  }
+  socket.write(Buffer.from('AMQP\x00\x00\x09\x01'))
+  await reply()
+  const response = Buffer.from('\0guest\0guest')
+  await call(0, { name: 'connection.start-ok', clientProperties: {}, mechanism: 'PLAIN', response, locale: 'en_US' })
+  await call(
+    0,
+    { name: 'connection.tune-ok', channelMax: 1, frameMax: AMQP_FRAME_MAX, heartbeat: 0 },
+    { name: 'connection.open', virtualHost: '/' },
+  )
+  await call(1, { name: 'channel.open' })
+  return call
+}
+
+export function amqpEmptyGet(queues: number): Handle {
+  return async ({ near, leader }) => {
+    await inGroups(queues, (i) => near.queue(`${NAME}${i}`).declare())
+    const call = await openAmqp(leader)
+    return async (messages) => {
+      for (let i = 0; i < messages; i++) {
+        const reply = await call(1, { name: 'basic.get', queue: `${NAME}${i % queues}`, noAck: true })
+        if (reply !== 'basic.get-empty') throw new Error(`basic.get was answered with ${reply}`)
+      }
+    }
+  }
 }
 
 /** Creates a topic. `produce` appends one batch of records with keys to it. */
