@@ -175,6 +175,11 @@ export class Consumers {
     delivery.end(settlements[settlement])
   }
 
+  /** Resolves when the cluster has applied all settlements so far. */
+  settled(): Promise<void> {
+    return this.#raw.settled()
+  }
+
   /** Ends all consumers. Unacknowledged messages return to their positions in their queues. */
   async close(): Promise<void> {
     this.#ackTimeouts.stop()

@@ -79,6 +79,8 @@ export class AmqpTransaction {
     } of settled) {
       if (settlement !== 'ack' || delivery instanceof StreamDelivery) this.#consumers.settle(delivery, settlement)
     }
+    // After the commit, a poll of any connection must find what it has requeued or dead-lettered.
+    if (settled.length > acknowledged.length) await this.#consumers.settled()
   }
 
   rollBack(): void {
