@@ -11,7 +11,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander'
-import { MeshError } from '../wire/errors.ts'
+import { readTextFile } from '../node/base/text-file.ts'
 import { networks } from './cluster/networks.ts'
 import { PortError } from './cluster/ports.ts'
 import { nemeses } from './nemeses/index.ts'
@@ -77,7 +77,7 @@ export async function runCli(args: readonly string[], name: string): Promise<num
     return exitCode
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return 0
-    const isMisuse = [UsageError, CommanderError, PortError, MeshError].some((kind) => error instanceof kind)
+    const isMisuse = error instanceof UsageError || error instanceof CommanderError || error instanceof PortError
     const text = isMisuse || !(error instanceof Error) ? String((error as Error).message ?? error) : error.stack
     process.stderr.write(`${name}: ${text?.replace(/^error: /, '')}\n`)
     return UNKNOWN
@@ -224,7 +224,7 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     bin: path.resolve(bin),
     network,
     nodeOptions: nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions),
-    config,
+    config: config === undefined ? undefined : { file: config, options: parseObject(config, readTextFile(config)) },
     embedded,
     port,
     ...(run && check && { application: { run, check } }),

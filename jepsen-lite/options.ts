@@ -2,7 +2,6 @@
  * The options of a run, with their defaults. They are checked before anything is started. Wrong usage is reported in
  * one sentence (UsageError).
  */
-import { readConfigFile } from '../node/cli/io/config-file.ts'
 import { workloads as applicationWorkloads } from './application/probe.ts'
 import { networks as allNetworks, type NetworkKind } from './cluster/networks.ts'
 import type { Nemesis } from './nemesis.ts'
@@ -33,7 +32,7 @@ export interface GivenOptions extends Pick<RunSettings, 'port' | 'embedded' | 'a
   /** The name of the kind of network. Default: proxies. */
   readonly network?: string
   readonly nodeOptions: Readonly<Record<string, unknown>>
-  readonly config?: string | undefined
+  readonly config?: { readonly file: string; readonly options: Readonly<Record<string, unknown>> } | undefined
 }
 
 export interface Catalogue {
@@ -106,7 +105,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     bin,
     network: network.name,
     nodeOptions,
-    ...(config !== undefined && { config }),
+    ...(config !== undefined && { config: config.file }),
     ...(port !== undefined && { port }),
     ...(embedded && { embedded }),
     ...(application && { application }),
@@ -114,8 +113,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
   const candidates = given.nemesis === 'all' || given.nemesis === 'mix' ? nemeses : []
   const reasons = await Promise.all(candidates.map(why))
   const unavailable = candidates.flatMap(({ name }, i) => (reasons[i] === undefined ? [] : [{ name, why: reasons[i] }]))
-  const fileOptions = config === undefined ? {} : readConfigFile(config)
-  return { settings, workload, nemeses: chosen, unavailable, fileOptions }
+  return { settings, workload, nemeses: chosen, unavailable, fileOptions: config?.options ?? {} }
 }
 
 /** Why the nemesis cannot run on this machine and network, with these nodes; undefined if it can. */

@@ -419,8 +419,8 @@ async function readyUnlessEnded({ admin, process }: Member, withinMs: number): P
 
 /** The first of the configured client tokens, if there are any. */
 function tokenOf({ tokens }: Readonly<Record<string, unknown>>): string | undefined {
-  const [token] = Array.isArray(tokens) ? tokens : []
-  return typeof token === 'string' ? token : undefined
+  const [token] = typeof tokens === 'string' ? tokens.split(',') : Array.isArray(tokens) ? tokens : []
+  return typeof token === 'string' ? token.trim() : undefined
 }
 
 async function eventually(withinMs: number, check: () => Promise<boolean>): Promise<boolean> {

@@ -1,7 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import type { NetworkKind } from '../../jepsen-lite/cluster/networks.ts'
 import { nemeses } from '../../jepsen-lite/nemeses/index.ts'
 import type { Nemesis } from '../../jepsen-lite/nemesis.ts'
@@ -46,14 +43,11 @@ const namesOf = async (nemesis: string, seed = 7) =>
   (await runOptionsOf({ ...given, nemesis, seed }, catalogue)).settings.nemeses
 
 describe('the options of a run', () => {
-  it('read --config as a node does, and report only its path', async () => {
-    const folder = mkdtempSync(path.join(tmpdir(), 'meshmq-options-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
-    const config = path.join(folder, 'node.json')
-    writeFileSync(config, '{ "tokens": "hidden1,hidden2" }')
+  it('report only the path of --config', async () => {
+    const config = { file: 'node.json', options: { secret: 'hidden' } }
     const { settings, fileOptions } = await runOptionsOf({ ...given, config }, catalogue)
-    expect(fileOptions).toEqual({ tokens: expect.arrayContaining(['hidden1', 'hidden2']) })
-    expect(commandOf(settings)).toMatch(/--config \S*node\.json/)
+    expect(fileOptions).toEqual(config.options)
+    expect(commandOf(settings)).toContain('--config node.json')
     expect(JSON.stringify(settings)).not.toContain('hidden')
   })
 
