@@ -200,8 +200,9 @@ export type { Retention, StreamStats } from './stream/stats.ts'
 export type { Store, StoreChange, StoreEntry, StoreOptions, StoreStats, StoreWatchOptions } from './stream/store.ts'
 export type { Stream } from './stream/stream.ts'
 export type { StreamMessage } from './stream/stream-message.ts'
-export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
+export type { ConsumeBatchOptions, ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
 export type {
+  BatchHandler,
   CloseOptions,
   FlowHandler,
   Handler,

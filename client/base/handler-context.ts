@@ -190,6 +190,12 @@ export function runFor<A, R>(task: Task, handler: (argument: A) => R, argument: 
   return (context ?? syncContext).run({ task, outer: undefined }, handler, argument)
 }
 
+/** Like `runFor`, for the handler of several messages. It continues the trace of the first. */
+export function runForAll<A, R>(tasks: readonly Task[], handler: (argument: A) => R, argument: A): R {
+  const all = tasks.reduceRight<TaskContext | undefined>((outer, task) => ({ task, outer }), undefined)
+  return (context ?? syncContext).run(all!, handler, argument)
+}
+
 /**
  * Like `runFor`, for a handler whose context matters only for traces and parent requests. Tracking a context slows down
  * every promise of the process, so this begins only when there is one of those to pass on or to keep out.

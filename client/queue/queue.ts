@@ -29,8 +29,13 @@ import type { PublishOptions } from '../publish/publish-options.ts'
 import { closedError, type Session } from '../session.ts'
 import { HandlerSubscription } from '../subscribe/handler-subscription.ts'
 import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
-import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-options.ts'
-import type { FlowHandler, Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
+import {
+  type ConsumeBatchOptions,
+  type ConsumeOptions,
+  readConsumeOptions,
+  readHandlerOptions,
+} from '../subscribe/subscribe-options.ts'
+import type { BatchHandler, FlowHandler, Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
 import { isDedupId, type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
@@ -191,13 +196,15 @@ export class Queue<
    * in `client.subscribe`.
    */
   consume(handler: FlowHandler<T, OutputGiven, ProgressGiven>, options?: ConsumeOptions): Promise<Subscription>
+  /** Calls the handler with several messages at a time. Leases, retries and `drain` work as for single messages. */
+  consume(handler: BatchHandler<T, OutputGiven, ProgressGiven>, options: ConsumeBatchOptions): Promise<Subscription>
   /**
    * Returns the messages of this queue for a `for await` loop, which must settle each message. The loop throws
    * `NotFound` if there is no such queue.
    */
   consume(options?: ConsumeOptions): MessageIterator<T>
   consume(
-    first?: FlowHandler<T, OutputGiven, ProgressGiven> | ConsumeOptions,
+    first?: FlowHandler<T, OutputGiven, ProgressGiven> | BatchHandler<T, OutputGiven, ProgressGiven> | ConsumeOptions,
     options: ConsumeOptions = {},
   ): Promise<Subscription> | MessageIterator<T> {
     if (typeof first === 'function') {
@@ -499,7 +506,7 @@ export class Queue<
 
   async #consume(handler: Handler, options: ConsumeOptions): Promise<Subscription> {
     this.#session.checkOpen()
-    const settings = readConsumeOptions(this.name, this.#schema, options)
+    const settings = readHandlerOptions(this.name, this.#schema, options)
     return HandlerSubscription.start(settings, handler, this.#session.context())
   }
 

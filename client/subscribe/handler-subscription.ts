@@ -1,24 +1,28 @@
-/** A subscription that calls a handler for each message, up to `concurrency` at a time. */
+/** A subscription that calls a handler for each message or batch, up to `concurrency` at a time. */
 import type { MeshError } from '../../wire/errors.ts'
-import { runFor, type Task } from '../base/handler-context.ts'
+import { runFor, runForAll, type Task } from '../base/handler-context.ts'
 import { afterCallerResumes, isThenable } from '../base/timeouts.ts'
 import type { Delivery } from '../message/delivery.ts'
-import { acceptedWith, RetryAfterError, type Settlement, thrownSettlement } from '../message/settlement.ts'
+import { acceptedWith, RetryAfterError, requeued, type Settlement, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
-import { withTimeout } from './handler-timeout.ts'
+import { Batcher, outcomesOf } from './batcher.ts'
+import { type AnyHandler, withTimeout } from './handler-timeout.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 import { BaseSubscription, type Handler, type SubscriptionContext } from './subscription.ts'
 
 export class HandlerSubscription extends BaseSubscription {
-  readonly #handler: Handler
+  readonly #handler: AnyHandler
+  readonly #batcher: Batcher | undefined
   /** True once `subscribe` has returned. Handlers run only after that, so they can refer to the subscription object. */
   #isStarted = false
   #hasWarnedOfResult = false
 
   private constructor(settings: SubscribeSettings, handler: Handler, context: SubscriptionContext) {
     super(settings, context)
-    this.#handler =
-      settings.timeoutMs === 0 ? handler : withTimeout(handler, settings.timeoutMs, context.clock, this.outcome.promise)
+    const { batch, timeoutMs } = settings
+    const given = handler as AnyHandler
+    this.#handler = timeoutMs === 0 ? given : withTimeout(given, timeoutMs, context.clock, this.outcome.promise)
+    this.#batcher = batch && new Batcher(batch, context.clock, (deliveries) => this.#handleBatch(deliveries))
   }
 
   /** Resolves when the consumer is set up. Rejects if the cluster rejects the subscription. */
@@ -45,23 +49,52 @@ export class HandlerSubscription extends BaseSubscription {
     return this.#isStarted && !this.isFull
   }
 
+  override stop(): void {
+    super.stop()
+    this.ended()
+  }
+
   protected deliver(delivery: Delivery): void {
-    const processing = this.context.telemetry?.process(delivery, this.settings.queue)
-    const task = this.tasks.begin(processing === undefined ? traceOf(delivery) : processing.trace)
-    try {
-      const run = () => runFor(task, this.#handler, delivery)
-      const returned = processing === undefined ? run() : processing.run(run)
-      if (!isThenable(returned)) return this.#handled(delivery, task, returned)
-      returned.then(
-        (result) => this.#handled(delivery, task, result),
-        (error: unknown) => this.#failed(delivery, task, error),
-      )
-    } catch (error) {
-      this.#failed(delivery, task, error)
+    if (this.#batcher === undefined) this.#handle(delivery, this.#handler)
+    else this.#batcher.add(delivery)
+  }
+
+  protected ended(): void {
+    for (const delivery of this.#batcher?.clear() ?? []) {
+      if (delivery.isOpen) delivery.holder.settleQuietly(delivery, requeued)
     }
   }
 
-  protected ended(): void {}
+  /** Each message is handled as if a handler of its own had waited for the batch. */
+  async #handleBatch(batch: Delivery[]): Promise<void> {
+    const calls: { resolve(result: unknown): void; reject(error: unknown): void }[] = []
+    const waitForBatch = () => new Promise((resolve, reject) => calls.push({ resolve, reject }))
+    const tasks = batch.map((delivery) => this.#handle(delivery, waitForBatch))
+    const outcomes = await outcomesOf(calls.length, () => runForAll(tasks, this.#handler, batch))
+    for (const [i, outcome] of outcomes.entries()) {
+      if (outcome.status === 'fulfilled') calls[i]!.resolve(outcome.value)
+      else calls[i]!.reject(outcome.reason)
+    }
+  }
+
+  #handle(delivery: Delivery, handler: AnyHandler): Task {
+    const processing = this.context.telemetry?.process(delivery, this.settings.queue)
+    const task = this.tasks.begin(processing === undefined ? traceOf(delivery) : processing.trace)
+    try {
+      const run = () => runFor(task, handler, delivery)
+      const returned = processing === undefined ? run() : processing.run(run)
+      if (!isThenable(returned)) this.#handled(delivery, task, returned)
+      else {
+        returned.then(
+          (result) => this.#handled(delivery, task, result),
+          (error: unknown) => this.#failed(delivery, task, error),
+        )
+      }
+    } catch (error) {
+      this.#failed(delivery, task, error)
+    }
+    return task
+  }
 
   #handled(delivery: Delivery, task: Task, result: unknown): void {
     if (result !== undefined && delivery.isAckedWithoutResult && !delivery.isOpen) this.#warnOfLostResult(delivery)

@@ -1,7 +1,7 @@
 /** The options of `subscribe` and `queue.consume`, and their validation. */
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
-import { delay, integer, positive } from '../base/option-values.ts'
+import { delay, integer, positive, wholeNumber } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { EXTEND_MAX_MS } from '../message/delivery.ts'
 import type { StandardSchema } from '../message/schema.ts'
@@ -64,6 +64,23 @@ export interface SubscribeOptions {
 /** The options of `queue.consume`. */
 export type ConsumeOptions = Omit<SubscribeOptions, 'queue'>
 
+/** The options of `queue.consume` for a handler of batches. `concurrency` counts batches, and is 1 by default. */
+export interface ConsumeBatchOptions extends ConsumeOptions {
+  /**
+   * A batch has at most `max` messages. A smaller one starts when its first message has waited for `waitMs`
+   * milliseconds, by default 0. A redelivered message comes alone. `max` times `concurrency` is at most 10,000, and is
+   * the default of `prefetch`.
+   */
+  readonly batch: { readonly max: number; readonly waitMs?: number | undefined }
+}
+
+export interface BatchSettings {
+  readonly max: number
+  readonly waitMs: number
+  /** The most batches that are handled at the same time. */
+  readonly concurrency: number
+}
+
 const CONSUME_OPTIONS: readonly (keyof ConsumeOptions)[] = [
   'prefetch',
   'concurrency',
@@ -92,6 +109,7 @@ export interface SubscribeSettings {
   readonly isOwnRetry: boolean
   /** The time limit of a handler, milliseconds; 0: none. */
   readonly timeoutMs: number
+  readonly batch?: BatchSettings
   readonly signal: AbortSignal | undefined
 }
 
@@ -112,6 +130,23 @@ export function readConsumeOptions(
   rejectUnknown('consume', options, CONSUME_OPTIONS)
   checkQueueName(queue)
   return settingsOf('#', schema, false, queue, options)
+}
+
+/** Like `readConsumeOptions`, for a handler, which may take batches. */
+export function readHandlerOptions(
+  queue: string,
+  schema: StandardSchema | undefined,
+  options: Partial<ConsumeBatchOptions>,
+): SubscribeSettings {
+  rejectUnknown('consume', options, [...CONSUME_OPTIONS, 'batch'])
+  const { batch, ...others } = options
+  if (batch === undefined) return readConsumeOptions(queue, schema, others)
+  rejectUnknown('batch', batch, ['max', 'waitMs'])
+  const max = wholeNumber('batch.max', batch.max, 1, limits.prefetchMax)
+  const concurrency = integer('concurrency', others.concurrency, 1, Math.floor(limits.prefetchMax / max))
+  const prefetch = wholeNumber('prefetch', others.prefetch ?? max * concurrency, max, limits.prefetchMax)
+  const settings = readConsumeOptions(queue, schema, { ...others, prefetch, concurrency: max * concurrency })
+  return { ...settings, batch: { max, waitMs: delay('batch.waitMs', batch.waitMs ?? 0), concurrency } }
 }
 
 function settingsOf(

@@ -36,6 +36,12 @@ export type JobHandler<T = unknown, R = unknown, P = unknown> = (message: JobMes
 /** A `JobHandler` that may also read the results of its job's children. */
 export type FlowHandler<T = unknown, R = unknown, P = unknown> = (message: FlowMessage<T, P, R>) => R | PromiseLike<R>
 
+/**
+ * Handles a batch of messages. Those that it has not settled itself are acknowledged if it returns, and retried if it
+ * throws. To give each its own result or error, return their outcomes in order, as `Promise.allSettled` has them.
+ */
+export type BatchHandler<T = unknown, R = unknown, P = unknown> = (messages: FlowMessage<T, P, R>[]) => unknown
+
 /** Options of `subscription.close`. */
 export interface CloseOptions {
   /** How long to wait for running handlers, in milliseconds. Default 30,000. */
