@@ -190,14 +190,14 @@ export class Queue<
     return publisher.prepared(publishBatch(publisher, messages, options, this.#settings.publishTimeoutMs, queue))
   }
 
+  /** Calls the handler with several messages at a time. Leases, retries and `drain` work as for single messages. */
+  consume(handler: BatchHandler<T, OutputGiven, ProgressGiven>, options: ConsumeBatchOptions): Promise<Subscription>
   /**
    * Calls the handler for each message of this queue, whatever its topic. It neither declares nor binds the queue.
    * Resolves when the consumer is set up, and rejects with `NotFound` if there is no such queue. Everything else is as
    * in `client.subscribe`.
    */
   consume(handler: FlowHandler<T, OutputGiven, ProgressGiven>, options?: ConsumeOptions): Promise<Subscription>
-  /** Calls the handler with several messages at a time. Leases, retries and `drain` work as for single messages. */
-  consume(handler: BatchHandler<T, OutputGiven, ProgressGiven>, options: ConsumeBatchOptions): Promise<Subscription>
   /**
    * Returns the messages of this queue for a `for await` loop, which must settle each message. The loop throws
    * `NotFound` if there is no such queue.

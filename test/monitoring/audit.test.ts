@@ -61,7 +61,7 @@ const strictChanges: Row[] = [
 const changes: Row[] = [
   ...strictChanges,
   ['SDK delete', 'stream', 'deleteStream', async (s) => (await s.sdk()).stream(s.name).delete()],
-  ['AMQP exchange.delete', 'topic', 'deleteExchange', async (s) => (await s.amqp()).deleteExchange(s.name)],
+  ['AMQP exchange.delete', 'exchange', 'deleteExchange', async (s) => (await s.amqp()).deleteExchange(s.name)],
   sns('deleteTopic', 'deleteExchange'),
   redis('DEL NAME', 'stream', 'deleteStream'),
   redis('EXPIRE NAME 600', 'list', 'expire'),

@@ -105,6 +105,7 @@ export function useProtocols() {
 export const setUps = {
   nothing: async () => {},
   topic: ({ createTopic }: Scene) => createTopic(),
+  exchange: async ({ amqp, name }: Scene) => (await amqp()).assertExchange(name, 'fanout'),
   emptyStream: ({ root, name }: Scene) => root.stream(name).declare({ retention: 'forever' }),
   value: ({ ownersRedis, name }: Scene) => ownersRedis().set(name, 'x'),
   list: ({ ownersRedis, name }: Scene) => ownersRedis().rpush(name, 'job'),

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { expect } from 'vitest'
-import { runLink } from '../../client/index.ts'
+import { connect, runLink } from '../../client/index.ts'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
 import { testFolder } from '../bucket/real-nodes.ts'
@@ -54,10 +54,11 @@ export async function scrapeNode(): Promise<string> {
   await jobs.send('waits')
   // One pattern more than have series of their own.
   await Promise.all(Array.from({ length: 201 }, (_, i) => client.respond(`price."${i}\\`, () => 1)))
-  await client.request('price."0\\', 0)
   await client.admin.setLimit('redisScriptUnits', 100_000)
   for (let i = 0; i < 2; i++) await expect(redisAt(mesh).eval('while true do end', 1, 'key')).rejects.toThrow('OOM')
   const leader = mesh.url(await mesh.leader())
+  // A node counts the requests of its own clients.
+  await closeAfterTest(await connect(leader, { logger: false })).request('price."0\\', 0)
   await client.admin.setUser('root', { password: 'root secret', rights: { admin: true }, quotas: { queues: 1 } })
   const headers = { authorization: `Basic ${btoa('root:root secret')}` }
   return eventually(async () => {
