@@ -72,9 +72,9 @@ export function useProtocols() {
         await client.logIn(user, token)
         return client
       },
-      async amqp(host = '') {
+      async amqp(host = '', login = `${user}:${token}`) {
         const port = mesh.node('n1').adapterPorts.amqp
-        const connection = (await connectAmqp(`amqp://${user}:${token}@127.0.0.1:${port}/${host}`)).on('error', ignore)
+        const connection = (await connectAmqp(`amqp://${login}@127.0.0.1:${port}/${host}`)).on('error', ignore)
         closeAfterTest({ close: () => connection.close().catch(ignore) })
         return (await connection.createConfirmChannel()).on('error', ignore)
       },
@@ -105,7 +105,8 @@ export function useProtocols() {
 export const setUps = {
   nothing: async () => {},
   topic: ({ createTopic }: Scene) => createTopic(),
-  exchange: async ({ amqp, name }: Scene) => (await amqp()).assertExchange(name, 'fanout'),
+  exchange: async ({ amqp, name }: Scene) =>
+    (await amqp('', `owner:${tokenOf('owner')}`)).assertExchange(name, 'fanout'),
   emptyStream: ({ root, name }: Scene) => root.stream(name).declare({ retention: 'forever' }),
   value: ({ ownersRedis, name }: Scene) => ownersRedis().set(name, 'x'),
   list: ({ ownersRedis, name }: Scene) => ownersRedis().rpush(name, 'job'),
