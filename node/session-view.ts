@@ -210,8 +210,8 @@ export function sessionViewOf({ gateway, replica, members }: NodeCore, id: numbe
       }
     },
     describeKey: lookup('describeKey', (name) => machine.redis.describe(name)),
-    scanKeys(database, from, count, withSpared) {
-      const { names, cursor } = machine.redis.scan(database, from, count, withSpared)
+    scanKeys(database, from, count, withSpared, prefix) {
+      const { names, cursor } = machine.redis.scan(database, from, count, withSpared, prefix)
       return { names: names.filter((name) => allows('scanKeys', name)), cursor }
     },
     whyUnusable: lookup('whyUnusable', (name) => machine.redis.whyUnusable(name)),

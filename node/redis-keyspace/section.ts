@@ -16,7 +16,7 @@ import { ATTEMPT_FLAGS, type Attempt, COMMANDS_MARK } from '../../wire/frames/pi
 import { limits } from '../../wire/limits.ts'
 import { contentTypes, type KeyContent, type RawCommand, type RedisTransaction } from '../../wire/redis/operations.ts'
 import { encode } from '../../wire/values/msgpack.ts'
-import { bytesOfLatin1, latin1Of } from './base/bytes.ts'
+import { latin1Of, writeLatin1 } from './base/bytes.ts'
 import { DATABASES } from './base/names.ts'
 
 /**
@@ -30,6 +30,7 @@ const LARGE = {
   bitsMax: 2 ** 14,
 }
 type SectionLimits = Record<keyof typeof LARGE, number>
+const NONE: readonly never[] = []
 const MALFORMED = Symbol('malformed')
 
 export interface SectionTransaction {
@@ -39,34 +40,66 @@ export interface SectionTransaction {
 }
 
 export function encodeSection(transactions: readonly RedisTransaction[], attempt: Attempt = 'short'): Uint8Array {
-  let text = String.fromCharCode(COMMANDS_MARK, ATTEMPT_FLAGS[attempt])
-  for (const { commands = [], contents = [], operations, conditions, sealed, loaded, isStrict } of transactions) {
-    text += number(commands.length)
-    for (const { database, isResp3, otherVoters = 0, args } of commands)
-      text += number(32 * otherVoters + 2 * database + Number(isResp3)) + strings(args)
-    text += number(contents.length)
-    for (const { database, from, type, key, version, items } of contents) {
-      text += number(database) + number(from) + number(contentTypes.indexOf(type))
-      text += string(key) + string(version) + strings(items)
-    }
-    const hasRest = operations.length + (conditions?.length ?? 0) > 0
-    text += string(hasRest ? latin1Of(encode({ operations, conditions, sealed, loaded, isStrict })) : '')
+  const rests = transactions.map(({ operations, conditions, sealed, loaded, isStrict }) =>
+    operations.length + (conditions?.length ?? 0) > 0
+      ? latin1Of(encode({ operations, conditions, sealed, loaded, isStrict }))
+      : '',
+  )
+  const section = Buffer.allocUnsafe(new SectionWriter().write(transactions, rests))
+  section[0] = COMMANDS_MARK
+  section[1] = ATTEMPT_FLAGS[attempt]
+  new SectionWriter(section).write(transactions, rests)
+  return section
+}
+
+/** Without a buffer, it only measures. */
+class SectionWriter {
+  readonly #bytes: Buffer | undefined
+  #at = 2
+
+  constructor(bytes?: Buffer) {
+    this.#bytes = bytes
   }
-  return bytesOfLatin1(text)
-}
 
-function number(value: number): string {
-  return value < 0x80 ? String.fromCharCode(value) : String.fromCharCode(0x80 | (value & 0x7f)) + number(value >>> 7)
-}
+  /** Returns the size of the section. */
+  write(transactions: readonly RedisTransaction[], rests: readonly string[]): number {
+    for (let i = 0; i < transactions.length; i++) {
+      const { commands = NONE, contents = NONE } = transactions[i]!
+      this.#number(commands.length)
+      for (const command of commands) {
+        const { database, isResp3, otherVoters = 0 } = command
+        this.#number(32 * otherVoters + 2 * database + Number(isResp3))
+        this.#strings(command.bytes ?? command.args)
+      }
+      this.#number(contents.length)
+      for (const { database, from, type, key, version, items } of contents) {
+        for (const each of [database, from, contentTypes.indexOf(type)]) this.#number(each)
+        this.#string(key)
+        this.#string(version)
+        this.#strings(items)
+      }
+      this.#string(rests[i]!)
+    }
+    return this.#at
+  }
 
-function string(text: string): string {
-  return number(text.length) + text
-}
+  #strings(all: readonly (string | Uint8Array)[]): void {
+    this.#number(all.length)
+    for (const each of all) this.#string(each)
+  }
 
-function strings(all: readonly string[]): string {
-  let text = number(all.length)
-  for (const each of all) text += string(each)
-  return text
+  #string(text: string | Uint8Array): void {
+    this.#number(text.length)
+    if (typeof text !== 'string') this.#bytes?.set(text, this.#at)
+    else if (this.#bytes !== undefined) writeLatin1(this.#bytes, this.#at, text)
+    this.#at += text.length
+  }
+
+  #number(value: number): void {
+    if (this.#bytes !== undefined) this.#bytes[this.#at] = value < 0x80 ? value : 0x80 | (value & 0x7f)
+    this.#at++
+    if (value >= 0x80) this.#number(value >>> 7)
+  }
 }
 
 /** Decodes the Redis transactions of a pipeline frame's section. Returns undefined if the section is malformed. */
@@ -99,27 +132,34 @@ class SectionReader {
   }
 
   transaction(): SectionTransaction {
-    const commands: RawCommand[] = []
-    const contents: KeyContent[] = []
-    for (let left = this.#number(this.#limits.commandsMax); left > 0; left--) {
+    const commands = new Array<RawCommand>(this.#count(this.#limits.commandsMax))
+    for (let i = 0; i < commands.length; i++) {
       const bits = this.#number(this.#limits.bitsMax)
       const args = this.#strings()
       if (args.length === 0) throw MALFORMED
-      commands.push({ database: (bits & 31) >> 1, isResp3: (bits & 1) === 1, otherVoters: bits >> 5, args })
+      commands[i] = { database: (bits & 31) >> 1, isResp3: (bits & 1) === 1, otherVoters: bits >> 5, args }
     }
-    for (let left = this.#number(limits.batchMessagesMax); left > 0; left--) {
-      const [database, from] = [this.#number(DATABASES - 1), this.#number()]
-      const type = contentTypes[this.#number(contentTypes.length - 1)]!
-      contents.push({ database, from, type, key: this.#string(), version: this.#string(), items: this.#strings() })
-    }
+    const count = this.#number(limits.batchMessagesMax)
+    const contents = count === 0 ? NONE : Array.from({ length: count }, () => this.#content())
     const start = this.#skipString()
     return { commands, contents, rest: start === this.#at ? undefined : this.#bytes.subarray(start, this.#at) }
   }
 
+  #content(): KeyContent {
+    const [database, from] = [this.#number(DATABASES - 1), this.#number()]
+    const type = contentTypes[this.#number(contentTypes.length - 1)]!
+    return { database, from, type, key: this.#string(), version: this.#string(), items: this.#strings() }
+  }
+
   #strings(): string[] {
-    const all: string[] = []
-    for (let left = this.#number(); left > 0; left--) all.push(this.#string())
+    const all = new Array<string>(this.#count(this.#stringsLeft))
+    for (let i = 0; i < all.length; i++) all[i] = this.#string()
     return all
+  }
+
+  /** Reads the length of an array, each of whose items takes at least one byte. */
+  #count(max: number): number {
+    return this.#number(Math.min(max, this.#bytes.length - this.#at))
   }
 
   /** Reads the next string as a copy, so that a stored value does not keep the whole frame in memory. */

@@ -301,6 +301,8 @@ export interface RawCommand {
   /** For WAIT in a script, since the machine does not know the cluster's members. Since machine version 9. */
   readonly otherVoters?: number | undefined
   readonly args: readonly string[]
+  /** At the sender's node: the arguments as bytes, so that the log needs no strings. */
+  readonly bytes?: readonly Uint8Array[]
 }
 
 export const contentTypes = ['string', 'hash', 'list', 'stream'] as const

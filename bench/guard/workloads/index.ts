@@ -14,6 +14,7 @@ import {
   sqsSendReceiveDelete,
 } from './protocols.ts'
 import { jobStatus, storeGet, storeSet } from './reads.ts'
+import { redisAtTwoSizes } from './redis-sizes.ts'
 import { atTwoSizes, type Workload } from './workload.ts'
 
 export const workloads: Readonly<Record<string, Workload>> = {
@@ -54,5 +55,6 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),
   'Redis, a Lua script on 10 connections': clusterWorkload(3, 300, redisScript),
   'Redis, a large script on one node': clusterWorkload(1, 10 * SCRIPT_JOBS, redisLargeScript),
+  ...redisAtTwoSizes,
   'SQS, send, receive and delete on 10 connections': clusterWorkload(3, 300, sqsSendReceiveDelete),
 }

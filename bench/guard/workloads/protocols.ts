@@ -148,6 +148,28 @@ export const redisSet: Handle = async ({ leader }) => {
   return onEach(connections, (connection, number) => connection.call(['SET', `key${number}`, BODY]))
 }
 
+const PIPELINE_COMMANDS = 100
+type Command = (number: number) => string[]
+
+/** Sends `count` commands in pipelines. */
+async function inPipelines(connection: RedisConnection, count: number, command: Command): Promise<void> {
+  for (let first = 0; first < count; first += PIPELINE_COMMANDS)
+    await connection.pipeline(
+      Array.from({ length: Math.min(PIPELINE_COMMANDS, count - first) }, (_, i) => command(first + i)),
+    )
+}
+
+/** Each message is one `command`, beside `size` keys or subscriptions that `fill` has made on another connection. */
+export function redisPipelines(size: number, fill: Command, command: Command): Handle {
+  return async ({ leader }) => {
+    const [filler, connection] = openRedis(leader)
+    // In RESP3, a subscriber gets the usual reply to PING.
+    await filler!.pipeline([['HELLO', '3']])
+    await inPipelines(filler!, size, fill)
+    return (messages) => inPipelines(connection!, messages, command)
+  }
+}
+
 /** Stores and schedules a job, as the scripts of job frameworks do. */
 const ADD_JOB = `
   local id = redis.call('INCR', KEYS[1])

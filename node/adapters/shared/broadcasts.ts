@@ -15,6 +15,8 @@ export interface Broadcasts {
     /** The client's user, or empty. Each user may use only a share of the node's listeners and patterns. */
     readonly user: string
     readonly matches?: ((channel: string) => boolean) | undefined
+    /** For a pattern: the text with which each matching channel begins, apart from escapes. */
+    readonly prefix?: string | undefined
     /** Returns false if the listener may not read the channel. */
     deliver(channel: string, message: Uint8Array): boolean
     /** Reports that up to `count` broadcasts from another node have not arrived at this node. */

@@ -156,6 +156,7 @@ export interface SessionView {
     cursor: number,
     count: number,
     withSpared?: boolean,
+    prefix?: string,
   ): { names: readonly string[]; cursor: number }
   /**
    * If the name belongs to a queue or stream that Redis cannot use, returns a description of it for an error message.

@@ -16,6 +16,9 @@ import { storeOf, valueAt } from './rules/key-names.ts'
 export { residentBytesOf } from '../stream/key-directory.ts'
 export { hashOfName } from '../stream/name-index.ts'
 
+/** The most values of one page, whatever the client asks for. */
+export const PAGE_KEYS_MAX = 10_000
+
 /**
  * Sets a key's in-memory value, without any checks. The store must exist, and `expiresMs` is in machine time. The old
  * value can no longer be read, even through a `CompactedRow` that the caller still holds.
@@ -45,16 +48,19 @@ export function valueCount(state: State, database: number): number {
 /**
  * Returns one page of SCAN: the names of unexpired values, ordered by hash and then by name. A cursor is the hash at
  * which a page begins, and the returned cursor is 0 after the last page. `work` is the number of visited names, about
- * `count`.
+ * `count`. Only names with the prefix are returned. If there are few, the first page has all, sorted by name.
  */
 export function scanValues(
   state: State,
   database: number,
   cursor: number,
   count: number,
+  prefix = '',
 ): { names: string[]; cursor: number; work: number } {
-  const page = keyDirectoryOf(state)?.names[database]?.page(cursor, count) ?? { names: [], cursor: 0 }
-  const names = page.names.filter((name) => valueAt(state, name) !== undefined)
+  const index = keyDirectoryOf(state)?.names[database]
+  const only = cursor === 0 && prefix !== '' ? index?.onlyPage(prefix, PAGE_KEYS_MAX) : undefined
+  const page = only ?? index?.page(cursor, count) ?? { names: [], cursor: 0 }
+  const names = page.names.filter((name) => name.startsWith(prefix) && valueAt(state, name) !== undefined)
   return { names, cursor: page.cursor, work: page.names.length }
 }
 

@@ -38,7 +38,7 @@ import { xinfo, xpending } from './commands/stream-info.ts'
 import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
 import { set } from './commands/values.ts'
 import { dropOldCredits, OperationExceptions } from './frameworks/index.ts'
-import { applyBatch, mayJoinBatch } from './resident/batch.ts'
+import { applyBatch, mayJoinBatch, readBatch } from './resident/batch.ts'
 import { STANDARD_BUDGET } from './resident/budgets.ts'
 import { convert } from './resident/conversion.ts'
 import { Interruption } from './resident/drafts.ts'
@@ -256,8 +256,17 @@ export function readTransactions(
   const { nowMs } = now
   const applied: Applied[] = []
   let budget = TRANSACTION_WORK_MAX
-  for (const transaction of transactions) {
-    if (budget <= 0) break
+  for (
+    let transaction = transactions[0];
+    transaction !== undefined && budget > 0;
+    transaction = transactions[applied.length]
+  ) {
+    if (mayJoinBatch(transaction) && mayJoinBatch(transactions[applied.length + 1])) {
+      const batch = readBatch(state, session, transactions, applied.length, seed ^ budget, nowMs - state.timeMs)
+      for (const commands of batch.results) applied.push({ results: NO_RESULTS, commands })
+      budget -= batch.work
+      if (batch.results.length > 0) continue
+    }
     const scope: ReadScope = { state, session, nowMs, sealed: transaction.sealed ?? [] }
     const work = workOf(state, transaction)
     budget -= work

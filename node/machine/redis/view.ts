@@ -225,8 +225,17 @@ export class RedisView {
     return shares.flatMap(([name, used]) => (used >= share ? name : []))
   }
 
-  scan(database: number, cursor: number, count: number, withSpared = false): KeyPage {
-    return scanKeys(this.#state, database, cursor, count, new Meter(Number.POSITIVE_INFINITY), undefined, withSpared)
+  scan(database: number, cursor: number, count: number, withSpared = false, prefix = ''): KeyPage {
+    return scanKeys(
+      this.#state,
+      database,
+      cursor,
+      count,
+      new Meter(Number.POSITIVE_INFINITY),
+      undefined,
+      withSpared,
+      prefix,
+    )
   }
 
   /** Whether only Redis uses the key: it is a value, or a list or stream that Redis created and nothing relies on. */

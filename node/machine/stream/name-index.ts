@@ -52,6 +52,13 @@ export class NameIndex {
     }
   }
 
+  /** Returns all names that have the prefix as one page, or undefined if there are more than `most`. */
+  onlyPage(prefix: string, most: number): NamePage | undefined {
+    const names: string[] = []
+    for (const name of this.withPrefix(prefix)) if (names.push(name) > most) return undefined
+    return { names, cursor: 0 }
+  }
+
   /** Returns the next `count` names from the cursor on, or more, so that names with equal hashes stay together. */
   page(cursor: number, count: number): NamePage {
     const names: string[] = []

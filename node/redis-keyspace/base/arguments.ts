@@ -26,7 +26,7 @@ function textOf(arg: Argument | undefined): string {
   if (arg === undefined || arg.length > WORD_BYTES_MAX) return ''
   if (typeof arg === 'string') return arg
   let text = ''
-  for (const byte of arg) text += String.fromCharCode(byte)
+  for (let i = 0; i < arg.length; i++) text += String.fromCharCode(arg[i]!)
   return text
 }
 

@@ -54,3 +54,8 @@ function afterMatch(pattern: Argument, at: number, byte: number, meter: Meter | 
   }
   return isIn === isNegated ? -1 : Math.min(i + 1, pattern.length)
 }
+
+/** The ASCII characters with which all matches of the pattern begin. */
+export function literalPrefixOf(pattern: string): string {
+  return /^[^*?[\\\x80-\xff]*/.exec(pattern)![0]
+}

@@ -127,6 +127,19 @@ export function bytesOfName(name: string): Buffer {
   )
 }
 
+/** Like `bytesOfName`, but returns a Latin-1 string. */
+export function textOfName(name: string): string {
+  return PLAIN.test(name) ? name : latin1Of(bytesOfName(name))
+}
+
+/** Like `keyOf`, but returns a Latin-1 string. */
+export function keyTextOf(name: string, database: number): string | undefined {
+  const rest = database > 0 ? withoutDatabase(name) : name
+  if (PLAIN.test(rest)) return databaseOf(name) === database ? rest : undefined
+  const key = keyOf(name, database)
+  return key && latin1Of(key)
+}
+
 /** Converts a name back to a key. Returns undefined if no key of this database maps to the name. */
 export function keyOf(name: string, database: number): Buffer | undefined {
   const [prefix = '', number = 0] = PREFIX.exec(name) ?? []

@@ -6,7 +6,6 @@ import { ELEMENT_UNITS, type Meter, STEP_UNITS } from '../base/meter.ts'
 import { checkedSum, decimalSum, double } from '../base/numbers.ts'
 import { Aggregate, OK, type Reply } from '../base/replies.ts'
 import type { Keyspace, KeyspaceCommand, KeyspaceCommands } from '../keyspace.ts'
-import type { Field } from '../values/packed-fields.ts'
 import type { HashValue } from '../values/value.ts'
 import { flattened, memberUnits, pickCount, pickRandom, removal } from './collections.ts'
 import { READ_WRITE, reading, type Strings, writing } from './rows.ts'
@@ -42,11 +41,11 @@ function set(keyspace: Keyspace, args: Strings): number {
   })
 }
 
-function listing(replyOf: (fields: readonly Field[]) => Reply): KeyspaceCommand {
+function listing(replyOf: (namesAndValues: string[]) => Reply): KeyspaceCommand {
   return reading(2, (keyspace, args) => {
     const hash = keyspace.read(args[1]!, 'hash')
     keyspace.meter.charge(STEP_UNITS * (hash?.size ?? 0))
-    return replyOf(hash?.entries() ?? [])
+    return replyOf(hash?.flat() ?? [])
   })
 }
 
@@ -117,9 +116,9 @@ export const hashCommands: KeyspaceCommands = {
   HEXISTS: reading(3, (keyspace, args) => Number(get(keyspace, args) !== null)),
   HSTRLEN: reading(3, (keyspace, args) => get(keyspace, args)?.length ?? 0),
   HLEN: reading(2, (keyspace, args) => keyspace.read(args[1]!, 'hash')?.size ?? 0),
-  HGETALL: listing((fields) => new Aggregate('map', flattened(fields))),
-  HKEYS: listing((fields) => fields.map(([name]) => name)),
-  HVALS: listing((fields) => fields.map(([, value]) => value)),
+  HGETALL: listing((items) => new Aggregate('map', items)),
+  HKEYS: listing((items) => items.filter((_, i) => i % 2 === 0)),
+  HVALS: listing((items) => items.filter((_, i) => i % 2 === 1)),
   HRANDFIELD: reading(-2, randomFields),
   HSET: writing(-4, set),
   HMSET: writing(-4, (keyspace, args) => {

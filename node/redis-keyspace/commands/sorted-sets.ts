@@ -39,24 +39,24 @@ export function removeRanks(keyspace: Keyspace, key: string, [start, end]: Ranks
 }
 
 function addOptions(args: Strings): Strings {
-  const options: string[] = []
-  for (let i = 2; ADD_OPTIONS.has(word(args[i])); i++) options.push(word(args[i]))
-  return options
+  let end = 2
+  while (end < args.length && args[end]!.length <= 'INCR'.length && ADD_OPTIONS.has(word(args[end]))) end++
+  return args.slice(2, end).map(word)
 }
 
 function add(keyspace: Keyspace, args: Strings): Reply {
-  const given = addOptions(args)
-  const options = new Set(given)
-  const first = 2 + given.length
+  const options = addOptions(args)
+  const first = 2 + options.length
   const count = (args.length - first) / 2
   if (count === 0 || !Number.isInteger(count)) throw syntaxError
-  if (options.has('NX') && options.has('XX')) throw error('XX and NX options at the same time are not compatible')
-  if (['NX', 'GT', 'LT'].filter((option) => options.has(option)).length > 1)
+  if (options.includes('NX') && options.includes('XX'))
+    throw error('XX and NX options at the same time are not compatible')
+  if (options.length > 1 && ['NX', 'GT', 'LT'].filter((option) => options.includes(option)).length > 1)
     throw error('GT, LT, and/or NX options at the same time are not compatible')
-  if (options.has('INCR') && count > 1) throw error('INCR option supports a single increment-element pair')
+  if (options.includes('INCR') && count > 1) throw error('INCR option supports a single increment-element pair')
   keyspace.meter.charge(2 * ELEMENT_UNITS * count)
-  const members: Scored[] = []
-  for (let i = first; i < args.length; i += 2) members.push({ name: args[i + 1]!, score: double(args[i]!) })
+  const members = new Array<Scored>(count)
+  for (let i = 0; i < count; i++) members[i] = { name: args[first + 2 * i + 1]!, score: double(args[first + 2 * i]!) }
 
   const before = keyspace.read(args[1]!, 'zset')
   let written: SortedSetValue | undefined
@@ -64,17 +64,18 @@ function add(keyspace: Keyspace, args: Strings): Reply {
   let incremented: Reply = null
   for (const { name, score: operand } of members) {
     const old = (written ?? before)?.scoreOf(name)
-    if (options.has(old === undefined ? 'XX' : 'NX')) continue
-    const score = options.has('INCR') ? operand + (old ?? 0) : operand
+    if (options.includes(old === undefined ? 'XX' : 'NX')) continue
+    const score = options.includes('INCR') ? operand + (old ?? 0) : operand
     if (Number.isNaN(score)) throw error('resulting score is not a number (NaN)')
-    if (old !== undefined && ((options.has('GT') && score <= old) || (options.has('LT') && score >= old))) continue
-    if (options.has('INCR')) incremented = scoreReply(keyspace.meter, score)
+    if (old !== undefined && ((options.includes('GT') && score <= old) || (options.includes('LT') && score >= old)))
+      continue
+    if (options.includes('INCR')) incremented = scoreReply(keyspace.meter, score)
     if (score === old) continue
     written ??= keyspace.write(args[1]!, 'zset')
     written.set(name, score)
-    if (old === undefined || options.has('CH')) counted++
+    if (old === undefined || options.includes('CH')) counted++
   }
-  return options.has('INCR') ? incremented : counted
+  return options.includes('INCR') ? incremented : counted
 }
 
 function scores(keyspace: Keyspace, args: Strings): Reply[] {

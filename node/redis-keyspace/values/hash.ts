@@ -12,6 +12,7 @@ import {
   fieldHeader,
   findField,
   unpackFields,
+  unpackFlat,
   valueAt,
 } from './packed-fields.ts'
 import { RankedTree } from './ranked-tree.ts'
@@ -167,6 +168,14 @@ export class HashValue implements CollectionValue {
 
   entries(): Field[] {
     return this.slice(0, this.#size)
+  }
+
+  /** Returns each name followed by its value. */
+  flat(): string[] {
+    if (typeof this.#content === 'string') return unpackFlat(this.#content, this.#size)
+    const items: string[] = []
+    this.#content.fields.slice(0, this.#size, ({ name }, value) => items.push(name, value))
+    return items
   }
 
   page(cursor: number, count: number): Page {

@@ -39,6 +39,18 @@ export function unpackFields(packed: string, start: number, end: number): Field[
   return fields
 }
 
+/** Returns each of the `count` fields as its name and its value, in one array. */
+export function unpackFlat(packed: string, count: number): string[] {
+  const items = new Array<string>(2 * count)
+  for (let i = 0, at = 0; i < items.length; i += 2) {
+    const nameEnd = endOfName(packed, at)
+    items[i] = packed.slice(at + FIELD_HEADER_BYTES, nameEnd)
+    at = nameEnd + lengthAt(packed, at + 2)
+    items[i + 1] = packed.slice(nameEnd, at)
+  }
+  return items
+}
+
 export function countFields(packed: string): number {
   let count = 0
   for (let at = 0; at < packed.length; at = endOfField(packed, at)) count++

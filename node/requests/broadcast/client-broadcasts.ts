@@ -78,10 +78,12 @@ export class ClientBroadcasts {
     const matches = /[*#]/.test(pattern) ? (topic: string) => topicMatches(pattern, topic) : undefined
     const name = matches === undefined ? pattern : `topic ${pattern}`
     const kind = matches === undefined ? 'channel' : 'pattern'
+    // `orders.#` also matches `orders`.
+    const [prefix] = pattern.split(/\.?[*#]/, 1)
     if (session.socket.open)
       this.#unlisten.set(
         number,
-        this.#broadcasts.listen({ kind, name, user: session.principal, matches, deliver, missed }),
+        this.#broadcasts.listen({ kind, name, user: session.principal, matches, prefix, deliver, missed }),
       )
   }
 

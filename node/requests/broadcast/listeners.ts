@@ -1,6 +1,7 @@
 /** The broadcast listeners of this node's clients, indexed by channel and pattern, with limits for each user. */
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
+import { PrefixIndex } from './prefix-index.ts'
 
 /** `shard` is a separate namespace of channels, as in Redis's sharded pub/sub. No pattern matches its channels. */
 export type ListenerKind = 'channel' | 'shard' | 'pattern'
@@ -15,6 +16,8 @@ export interface BroadcastListener {
   readonly user: string
   /** Tests whether a channel matches. Present only if the listener is for a pattern. */
   readonly matches?: ((channel: string) => boolean) | undefined
+  /** For a pattern: the text with which each matching channel begins, apart from escapes. */
+  readonly prefix?: string | undefined
   /**
    * Delivers a message. Returns false if the listener may not read the channel, and `missed` if its client reads too
    * slowly to get the message.
@@ -44,6 +47,7 @@ export class Listeners {
   }
   /** A cache of the pattern listeners that match each channel. It is cleared when a pattern is added or removed. */
   readonly #matching = new Map<string, readonly Set<BroadcastListener>[]>()
+  readonly #patterns = new PrefixIndex<Set<BroadcastListener>>()
   readonly #usages = new Map<string, Usage>()
   #delivered = 0
   #missed = 0
@@ -55,7 +59,7 @@ export class Listeners {
 
   /** Adds a listener, and returns the function that removes it. Throws MeshError `LimitExceeded`. */
   add(listener: BroadcastListener, nowMs: number): () => void {
-    const { kind, name, user } = listener
+    const { kind, name, user, prefix = '' } = listener
     const named = this.#byName[kind]
     const isNewPattern = kind === 'pattern' && !named.has(name)
     const usage = this.#usages.get(user) ?? { listeners: 0, patterns: new Map<string, number>() }
@@ -70,12 +74,15 @@ export class Listeners {
     if (isNewPattern) this.#matching.clear()
     const same = named.get(name) ?? new Set()
     named.set(name, same.add(listener))
+    if (isNewPattern) this.#patterns.add(prefix, same)
     this.#since.set(listener, nowMs)
     return () => {
       if (this.#since.delete(listener)) this.#count(listener, usage, -1)
       if (!same.delete(listener) || same.size > 0) return
       named.delete(name)
-      if (kind === 'pattern') this.#matching.clear()
+      if (kind !== 'pattern') return
+      this.#matching.clear()
+      this.#patterns.delete(prefix, same)
     }
   }
 
@@ -111,7 +118,7 @@ export class Listeners {
   #patternsOf(channel: string): readonly Set<BroadcastListener>[] {
     const known = this.#matching.get(channel)
     if (known !== undefined) return known
-    const found = [...this.#byName.pattern.values()].filter(([first]) => first!.matches!(channel))
+    const found = this.#patterns.candidates(channel).filter(([first]) => first!.matches!(channel))
     if (this.#matching.size >= CACHED_CHANNELS_MAX) this.#matching.clear()
     this.#matching.set(channel, found)
     return found

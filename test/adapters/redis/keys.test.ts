@@ -145,7 +145,7 @@ it('SCAN lists each key of its database once, with its pages from any node', asy
   await redisAt(mesh()).set('user of database 0', 1)
   const [found, cursors] = [[] as string[], ['0']]
   do {
-    const [cursor, page] = await clients[cursors.length % 3]!.scan(cursors.at(-1)!, 'MATCH', 'user [^a]*')
+    const [cursor, page] = await clients[cursors.length % 3]!.scan(cursors.at(-1)!, 'MATCH', '?ser [^a]*')
     found.push(...page)
     cursors.push(cursor)
   } while (cursors.at(-1) !== '0')

@@ -40,6 +40,7 @@ const LINE_BYTES_MAX = 64 * 1024
 /** The maximum size of a line that announces a length, such as `*3` or `$5`. */
 const LENGTH_BYTES_MAX = 24
 const [STAR, DOLLAR, CR, LF, MINUS, ZERO] = [0x2a, 0x24, 0x0d, 0x0a, 0x2d, 0x30]
+const NO_ARGUMENTS: Buffer[] = []
 
 export class RequestReader {
   readonly #limits: RequestLimits
@@ -49,7 +50,8 @@ export class RequestReader {
   /** Chunks that arrived after `#buffer`. They are joined to it only when the next argument is complete. */
   readonly #chunks = new Deque<Buffer>()
   #chunkBytes = 0
-  #args: Buffer[] = []
+  #args = NO_ARGUMENTS
+  #argumentsRead = 0
   #deferred: ArgumentSpans | undefined
   #bytes = 0
   /**
@@ -97,7 +99,7 @@ export class RequestReader {
         goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
       else if (!this.#hasStarted) goesOn = this.#readStart()
       else if (this.#onRequest(this.#args, this.#bytes, this.#deferred)) {
-        this.#args = []
+        this.#args = NO_ARGUMENTS
         this.#deferred = undefined
         this.#hasStarted = false
       } else this.#isHeld = true
@@ -116,6 +118,9 @@ export class RequestReader {
     if (this.#missingArguments > ARGUMENTS_MAX)
       throw new RequestTooLarge(`a request may have ${ARGUMENTS_MAX} arguments`)
     if (this.#missingArguments > EAGER_ARGUMENTS_MAX) this.#deferred = new ArgumentSpans()
+    // An array that grows by `push` would be several times as large.
+    if (!isInline) this.#args = new Array<Buffer>(this.#deferred === undefined ? this.#missingArguments : 1)
+    this.#argumentsRead = 0
     this.#hasStarted = true
     this.#bytes = end - this.#at
     this.#at = end + 1
@@ -146,8 +151,8 @@ export class RequestReader {
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) {
       throw new ProtocolError('a bulk string is longer than its length')
     }
-    if (this.#deferred !== undefined && this.#args.length > 0) this.#deferred.add(this.#buffer, this.#at, end)
-    else this.#args.push(this.#buffer.subarray(this.#at, end))
+    if (this.#deferred !== undefined && this.#argumentsRead > 0) this.#deferred.add(this.#buffer, this.#at, end)
+    else this.#args[this.#argumentsRead++] = this.#buffer.subarray(this.#at, end)
     this.#at = end + 2
     this.#length = undefined
     this.#missingArguments--

@@ -1,5 +1,6 @@
 /** Encodes replies as RESP2 or RESP3, and buffers them until the next flush. */
 import type { Args } from '../../../redis-keyspace/base/arguments.ts'
+import { writeLatin1 } from '../../../redis-keyspace/base/bytes.ts'
 import {
   Aggregate,
   ErrorReply,
@@ -17,6 +18,8 @@ import type { Statistics } from '../statistics.ts'
 const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
 /** A string above this size is passed to the socket without being copied into the buffer. */
 const COPIED_BYTES_MAX = 4 * 1024
+const [CR, LF, ZERO] = [0x0d, 0x0a, 0x30]
+const LENGTH_BYTES_MAX = 16
 const MARKS = { map: '%', rows: '%', set: '~', push: '>' } as const
 /**
  * The socket gets replies in slices, so that the node sees whether a client is reading. They are small after a pop,
@@ -107,11 +110,12 @@ export class ReplyWriter {
 
   /** Begins an array, whose items are written next. */
   array(length: number): void {
-    this.#ascii(`*${length}\r\n`)
+    this.#length('*', length)
   }
 
   write(reply: Reply): void {
     if (typeof reply === 'string') this.#bulk(reply)
+    else if (reply instanceof Latin1Reply) this.#latin1(reply)
     else if (Array.isArray(reply)) this.#items(reply)
     else if (reply instanceof Uint8Array) this.#bulk(reply)
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.#ascii(`:${reply}\r\n`)
@@ -122,7 +126,6 @@ export class ReplyWriter {
     else if (reply instanceof ErrorReply) this.#error(reply)
     else if (reply instanceof Aggregate) this.#aggregate(reply)
     else if (reply instanceof Verbatim) this.#bulk(...this.#verbatim(reply))
-    else if (reply instanceof Latin1Reply) this.#latin1(reply)
     else if (reply instanceof Numeral) this.#numeral(reply)
     else if (typeof reply === 'boolean')
       this.#ascii(this.version === 3 ? `#${reply ? 't' : 'f'}\r\n` : `:${Number(reply)}\r\n`)
@@ -160,8 +163,10 @@ export class ReplyWriter {
     if (kind !== 'sequence' && this.version === 3) this.#ascii(`${MARKS[kind]}${items.length / (hasPairs ? 2 : 1)}\r\n`)
     else if (kind !== 'sequence') this.array(items.length / (isNested ? 2 : 1))
     for (let i = 0; i < items.length; i++) {
+      const item = items[i]!
       if (isNested && i % 2 === 0) this.array(2)
-      this.write(items[i]!)
+      if (typeof item === 'string') this.#bulk(item)
+      else this.write(item)
     }
   }
 
@@ -171,25 +176,34 @@ export class ReplyWriter {
   }
 
   #bulk(value: string | Uint8Array, mark = '$'): void {
-    const content = typeof value === 'string' && !this.#isShort(value) ? Buffer.from(value, this.#encoding) : value
-    this.#ascii(`${mark}${content.length}\r\n`)
-    if (typeof content === 'string') this.#ascii(content)
-    else this.#bytes(content)
+    if (typeof value === 'string' && this.#isCopied(value)) {
+      this.#reserve(LENGTH_BYTES_MAX + value.length + 2)
+      const buffer = this.#buffer
+      const at = writeLength(buffer, this.#end, mark, value.length)
+      writeLatin1(buffer, at, value)
+      this.#end = writeLineEnd(buffer, at + value.length)
+      return
+    }
+    const content = typeof value === 'string' ? Buffer.from(value, this.#encoding) : value
+    this.#length(mark, content.length)
+    this.#bytes(content)
     this.#ascii('\r\n')
   }
 
-  /** Whether the text has one byte for each character, and a loop copies it faster than a call into Node. */
-  #isShort(text: string): boolean {
-    return text.length <= 64 && (this.#encoding === 'latin1' || Buffer.byteLength(text) === text.length)
+  /** Whether the text is short, and has one byte for each character. */
+  #isCopied(text: string): boolean {
+    return text.length <= COPIED_BYTES_MAX && (this.#encoding === 'latin1' || Buffer.byteLength(text) === text.length)
+  }
+
+  #length(mark: string, length: number): void {
+    this.#reserve(LENGTH_BYTES_MAX)
+    this.#end = writeLength(this.#buffer, this.#end, mark, length)
   }
 
   #ascii(text: string): void {
-    const { length } = text
-    this.#reserve(length)
-    const buffer = this.#buffer
-    const start = this.#end
-    for (let i = 0; i < length; i++) buffer[start + i] = text.charCodeAt(i)
-    this.#end = start + length
+    this.#reserve(text.length)
+    writeLatin1(this.#buffer, this.#end, text)
+    this.#end += text.length
   }
 
   #bytes(bytes: Uint8Array): void {
@@ -221,4 +235,19 @@ export class ReplyWriter {
     this.#parts.push(part)
     this.#partsSize += part.length
   }
+}
+
+/** Writes the line that begins a string or an array, and returns the offset after it. */
+function writeLength(buffer: Buffer, start: number, mark: string, length: number): number {
+  let last = start + 1
+  for (let limit = 10; length >= limit; limit *= 10) last++
+  buffer[start] = mark.charCodeAt(0)
+  for (let at = last, rest = length; at > start; at--, rest = (rest / 10) | 0) buffer[at] = ZERO + (rest % 10)
+  return writeLineEnd(buffer, last + 1)
+}
+
+function writeLineEnd(buffer: Buffer, at: number): number {
+  buffer[at] = CR
+  buffer[at + 1] = LF
+  return at + 2
 }

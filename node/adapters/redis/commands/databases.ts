@@ -9,8 +9,8 @@ import { nextTurn } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../../../redis-keyspace/base/arguments.ts'
 import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
 import { error, errorOf, refusal, succeeded, syntaxError } from '../../../redis-keyspace/base/errors.ts'
-import { matchesGlob } from '../../../redis-keyspace/base/glob.ts'
-import { DATABASES, isLongName, keyOf } from '../../../redis-keyspace/base/names.ts'
+import { literalPrefixOf, matchesGlob } from '../../../redis-keyspace/base/glob.ts'
+import { DATABASES, isLongName, keyOf, keyTextOf, namePrefixOf } from '../../../redis-keyspace/base/names.ts'
 import { ErrorReply, Latin1Reply, OK, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Commands, Connection } from '../command.ts'
 import { contended, sendPipeline } from '../execution/frames.ts'
@@ -34,9 +34,19 @@ async function pageOf(connection: Connection, { view }: Reads, ...query: Paramet
   return (await expireDueKeys(connection, page.names)) ? view.scanKeys(...query) : page
 }
 
-function checkPattern(pattern: Buffer | undefined): void {
-  if (pattern !== undefined && pattern.length > limits.nameBytesMax)
+/** Returns a prefix of all names whose keys match the pattern, and a function that gives a name's key if it matches. */
+function filterOf(bytes: Buffer | undefined, database: number) {
+  if (bytes !== undefined && bytes.length > limits.nameBytesMax)
     throw refusal(`a pattern may have ${limits.nameBytesMax} bytes`)
+  const pattern = bytes === undefined ? '*' : latin1Of(bytes)
+  const literal = literalPrefixOf(pattern)
+  return {
+    prefix: literal === '' ? '' : namePrefixOf(literal, database),
+    matchingKey(name: string): string | undefined {
+      const key = keyTextOf(name, database)
+      return key !== undefined && matchesGlob(pattern, key) ? key : undefined
+    },
+  }
 }
 
 async function scan(connection: Connection, args: Args): Promise<Reply> {
@@ -48,25 +58,24 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   }
   const count = options.has('COUNT') ? integer(options.get('COUNT')) : 1
   if (count < 1) throw syntaxError
-  const pattern = options.get('MATCH')
   const type = options.has('TYPE') ? word(options.get('TYPE')).toLowerCase() : undefined
-  checkPattern(pattern)
   const { database } = connection
+  const { prefix, matchingKey } = filterOf(options.get('MATCH'), database)
   const { redis } = connection.services.host
   const reads = await readsOf(connection)
   const [from, most] = [Number(word(args[1])), Math.max(count, PAGE_KEYS)]
   const withSpared = type === 'shared' || type === 'protected'
-  const { names, cursor } = await pageOf(connection, reads, database, from, most, withSpared)
-  const keys: Buffer[] = []
+  const { names, cursor } = await pageOf(connection, reads, database, from, most, withSpared, prefix)
+  const keys: string[] = []
   for (const name of names) {
-    const key = keyOf(name, database)
-    if (key === undefined || (pattern !== undefined && !matchesGlob(pattern, key))) continue
+    const key = matchingKey(name)
+    if (key === undefined) continue
     // `meshmq migrate` must know beforehand which keys FLUSHDB keeps (`shared`), and which make it fail (`protected`).
     if (type === 'shared' && !redis.belongsToRedis(name)) keys.push(key)
     else if (type === 'protected' && protectingPattern(redis.protectedPatterns, name) !== undefined) keys.push(key)
     else if (type === undefined || (await typeOf(reads, reads.describe(name))) === type) keys.push(key)
   }
-  return [String(cursor), keys]
+  return new Latin1Reply([String(cursor), keys])
 }
 
 async function* pagesOf(
@@ -74,9 +83,10 @@ async function* pagesOf(
   reads: Reads,
   database: number,
   withSpared = false,
+  prefix = '',
 ): AsyncIterable<readonly string[]> {
   for (let from = 0; ; await nextTurn(systemClock)) {
-    const { names, cursor } = await pageOf(connection, reads, database, from, PAGE_KEYS, withSpared)
+    const { names, cursor } = await pageOf(connection, reads, database, from, PAGE_KEYS, withSpared, prefix)
     yield names
     if (cursor === 0) return
     from = cursor
@@ -84,15 +94,15 @@ async function* pagesOf(
 }
 
 async function keys(connection: Connection, [, pattern]: Args): Promise<Reply> {
-  checkPattern(pattern)
   const { database } = connection
+  const { prefix, matchingKey } = filterOf(pattern, database)
   const [found, size] = [[] as string[], new ReplySize()]
-  for await (const names of pagesOf(connection, await readsOf(connection), database)) {
+  for await (const names of pagesOf(connection, await readsOf(connection), database, false, prefix)) {
     for (const name of names) {
-      const key = keyOf(name, database)
-      if (key === undefined || !matchesGlob(pattern!, key)) continue
+      const key = matchingKey(name)
+      if (key === undefined) continue
       size.add(key.length)
-      found.push(latin1Of(key))
+      found.push(key)
     }
   }
   return new Latin1Reply(found)

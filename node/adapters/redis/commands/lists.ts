@@ -6,10 +6,10 @@ import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import type { LogRange } from '../../../../wire/redis/results.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { type Args, integer, timeoutMs, word } from '../../../redis-keyspace/base/arguments.ts'
-import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
+import { isSame, latin1Of } from '../../../redis-keyspace/base/bytes.ts'
 import { error, hasFailed, refusal, succeeded, syntaxError, wrongArity } from '../../../redis-keyspace/base/errors.ts'
 import { Meter } from '../../../redis-keyspace/base/meter.ts'
-import { NO_ARRAY } from '../../../redis-keyspace/base/replies.ts'
+import { Aggregate, NO_ARRAY } from '../../../redis-keyspace/base/replies.ts'
 import { position } from '../../../redis-keyspace/commands/lists.ts'
 import { emptyValue } from '../../../redis-keyspace/values/value.ts'
 import {
@@ -51,10 +51,39 @@ function push(end: ListEnd): PlannedCommand {
       const messages = args.slice(2).map(messageOfString)
       const name = plan.name(args[1])
       const jobId = messages.length === 1 ? plan.connection.services.host.redis.jobIdOf(name, args[2]!) : undefined
+      const merged = messages.length === 1 && jobId === undefined ? mergePushes(plan, name, args[1]!) : []
+      for (const each of merged) messages.push(messageOfString(each[2]!))
       const result = plan.add({ type: 'push', name, end, count: messages.length, ...(jobId && { jobId }) }, messages)
-      return () => succeeded(result()).length
+      return () => {
+        const { length } = succeeded(result())
+        if (merged.length === 0) return length
+        // The list is shorter than the pushes only if it has got a limit meanwhile.
+        const before = Math.max(0, length - messages.length)
+        return new Aggregate(
+          'sequence',
+          messages.map((_, i) => Math.min(length, before + i + 1)),
+        )
+      }
     },
   }
+}
+
+/**
+ * Takes the following pushes of one element to the same list. It must have no limit, so that each push adds one to its
+ * length, and all replies follow from the last.
+ */
+function mergePushes(plan: Plan, name: string, key: Buffer): Args[] {
+  if (plan.isTransaction) return []
+  let isUnlimited: boolean | undefined
+  return plan.mergeFollowing((args) => {
+    if (args.length !== 3 || !isSame(args[1]!, key)) return false
+    isUnlimited ??= hasNoLimit(plan.reads.view.queueInfo(name))
+    return isUnlimited && plan.connection.services.host.redis.jobIdOf(name, args[2]!) === undefined
+  })
+}
+
+function hasNoLimit(queue: ReturnType<Reads['view']['queueInfo']>): boolean {
+  return queue !== undefined && (queue.maxLength ?? queue.maxBytes) === undefined
 }
 
 /** Plans a pop or a move. Returns a function that gives the name of the list that was popped, and the popped values. */

@@ -3,6 +3,7 @@
 import { idText } from '../../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, entryId, word } from '../../../redis-keyspace/base/arguments.ts'
+import { isSame } from '../../../redis-keyspace/base/bytes.ts'
 import { hasFailed, succeeded } from '../../../redis-keyspace/base/errors.ts'
 import { Aggregate } from '../../../redis-keyspace/base/replies.ts'
 import { type Trim, xaddOptions, xtrimOptions } from '../../../redis-keyspace/commands/stream-options.ts'
@@ -45,13 +46,6 @@ function add(plan: Plan, args: Args): Answer {
 /** Whether an XADD has no options between its key and its id. Options may trim the stream, and trimming is audited. */
 function hasNoOptions(args: Args): boolean {
   return /^[*\d]/.test(word(args[2]))
-}
-
-/** For a few bytes, a loop is faster than `Buffer.equals`. */
-function isSame(a: Buffer, b: Buffer): boolean {
-  if (a.length !== b.length) return false
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
-  return true
 }
 
 export const streamCommands: Commands = {

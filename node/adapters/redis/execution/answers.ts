@@ -8,8 +8,8 @@ import { reportNameConflict } from '../../shared/names.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import type { Answer, Connection } from '../command.ts'
 import { UnknownOutcome } from './frames.ts'
-import type { PlannedAnswer, Step } from './planner.ts'
 import { isLoss, ReplyTooLarge } from './reads.ts'
+import type { PlannedAnswer, Step } from './steps.ts'
 import type { Blocked } from './waiters.ts'
 
 /** The operations that deliver pending entries again: those of XCLAIM, XAUTOCLAIM, and XREADGROUP with an id. */
@@ -43,16 +43,27 @@ export function errorIn(reply: Reply | Blocked): ErrorReply | undefined {
 
 /** Returns a promise only if messages must be loaded for the reply. */
 export function replyOf(connection: Connection, step: Step, planned = step.answers[0]!): ReturnType<Answer> {
-  const explained = (reply: Reply | Blocked) =>
-    reply === wrongType ? wrongTypeOf(connection, planned.operations) : reply
   try {
     const reply = rejectionOf(step) ?? planned.answer()
-    return reply instanceof Promise
-      ? reply.then(explained, (thrown) => failureOf(connection, planned, thrown))
-      : explained(reply)
+    return reply instanceof Promise ? awaited(connection, planned, reply) : explained(connection, planned, reply)
   } catch (thrown) {
     return failureOf(connection, planned, thrown)
   }
+}
+
+function awaited(
+  connection: Connection,
+  planned: PlannedAnswer,
+  reply: Promise<Reply | Blocked>,
+): Promise<Reply | Blocked> {
+  return reply.then(
+    (loaded) => explained(connection, planned, loaded),
+    (thrown) => failureOf(connection, planned, thrown),
+  )
+}
+
+function explained(connection: Connection, { operations }: PlannedAnswer, reply: Reply | Blocked): Reply | Blocked {
+  return reply === wrongType ? wrongTypeOf(connection, operations) : reply
 }
 
 function failureOf(connection: Connection, { count, writes, operations }: PlannedAnswer, thrown: unknown): Reply {

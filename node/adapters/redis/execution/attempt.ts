@@ -12,14 +12,17 @@ import type { AdapterHost } from '../../shared/adapter.ts'
 import { sendBroadcasts } from './broadcasts.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
 import { awaitLatePops } from './lost-pops.ts'
-import type { Planner, Step } from './planner.ts'
+import type { Planner } from './planner.ts'
 import { readWithinBudget } from './read-budget.ts'
 import { withoutIdRanges, withSealedIds } from './sealed-ids.ts'
+import type { Step } from './steps.ts'
 
 /** The result of sending a pipeline: the transactions that were applied, and why the next one was not. */
 export interface Outcome {
   readonly applied: readonly Step[]
   readonly loaded?: LoadedEntries
+  /** Whether the requests were refused together, so that the first one was sent alone. */
+  readonly isSplit?: boolean
   readonly stopped?: Step | undefined
   readonly stop?:
     | ErrorReply
@@ -67,7 +70,7 @@ export async function attempt(
       continue
     }
     if (writes && waiters.size > 0 && host.cluster.isReady) {
-      for (const { type, name } of steps.flatMap((step) => step.operations)) if (type === 'push') waiters.expect(name)
+      for (const step of steps) for (const { type, name } of step.operations) if (type === 'push') waiters.expect(name)
     }
     const { results, commands, stop } =
       read !== undefined && !read.needsLog
@@ -76,7 +79,7 @@ export async function attempt(
             redis,
             raw,
             transactions,
-            steps.flatMap((step) => step.messages),
+            plan.messages,
             kind,
             plan.hasPops ? (error, hasResult) => awaitLatePops(plan.connection, error, hasResult) : undefined,
           )
@@ -86,7 +89,8 @@ export async function attempt(
       continue
     }
     const applied = steps.slice(0, results.length)
-    for (const [i, step] of applied.entries()) {
+    for (let i = 0; i < applied.length; i++) {
+      const step = applied[i]!
       step.results = results[i]!
       step.commandResults = commands?.[i]
       sendBroadcasts(host.broadcasts, step.publishes, step.commandResults)

@@ -146,7 +146,7 @@ export class Executor {
   }
 
   async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
-    const { applied, stopped, stop, loaded } = await this.#apply(raw, requests)
+    const { applied, stopped, stop, loaded, isSplit } = await this.#apply(raw, requests)
     let [count, done] = [0, 0]
     const waitingBytes = () => writtenBytesOf(applied, done, loaded)
     const pushes: Request[] = []
@@ -172,10 +172,10 @@ export class Executor {
     }
     this.#sharing.hasFailed = stop instanceof ErrorReply
     if (stop instanceof ErrorReply) {
-      for (let i = 0; i < stopped!.count; i++) this.#output.send(stop)
-      count += stopped!.count
+      this.#output.send(stop)
+      count++
     }
-    this.#window = Math.min(WINDOW_MAX, stopped === undefined ? 2 * this.#window : 2 * count)
+    this.#window = Math.min(WINDOW_MAX, stopped === undefined && !isSplit ? 2 * this.#window : 2 * count)
     return count
   }
 
@@ -213,7 +213,7 @@ export class Executor {
   async #apply(raw: RawClient, requests: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
     const retries = new Retries(this.#connection, raw, this.#output.signal, requests, watched)
     const outcome = await retries.run(this.#sharing.writtenKeys(requests))
-    const streams = outcome.applied.flatMap((step) => step.streams)
+    const streams = outcome.applied.filter((step) => step.streams.length > 0).flatMap((step) => step.streams)
     // Register as a reader of the streams before replying. So once the client has its reply, the cluster refuses
     // changes that would make these streams unreadable for Redis.
     if (streams.length > 0) await this.#registrationsOf(raw).use(streams)

@@ -62,11 +62,11 @@ function frameOf(
   attempt: Attempt,
 ): PublishFrameBuilder {
   // MULTI and WATCH limit the commands and the watched keys, and each other condition belongs to a key on disk.
-  const items = transactions.map(({ operations, conditions = [] }) =>
-    Math.max(operations.length, conditions.filter(({ kinds, messages }) => kinds ?? messages).length),
-  )
+  let items = messages.length
+  for (const { operations, conditions } of transactions)
+    items = Math.max(items, operations.length, conditions?.filter((each) => each.kinds ?? each.messages).length ?? 0)
   const keys = messages.length > limits.frameTopicsMax ? new Set(messages.map((each) => each.destination)).size : 0
-  if (Math.max(messages.length, ...items) > limits.batchMessagesMax || keys > limits.frameTopicsMax) {
+  if (items > limits.batchMessagesMax || keys > limits.frameTopicsMax) {
     const most = `${limits.batchMessagesMax} keys or messages on disk, and add to ${limits.frameTopicsMax} lists and streams`
     throw errorOf({ code: 'PayloadTooLarge', message: `a command or a transaction may have ${most}` })
   }

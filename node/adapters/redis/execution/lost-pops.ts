@@ -9,7 +9,7 @@ import { bytesOfLatin1 } from '../../../redis-keyspace/base/bytes.ts'
 import { ErrorReply, Latin1Reply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Connection, Request, Services } from '../command.ts'
 import { errorIn, replyOf } from './answers.ts'
-import type { Step } from './planner.ts'
+import type { Step } from './steps.ts'
 
 /** The most pushes that are planned at a time. */
 const PUSHES_MAX = 1_024
@@ -64,10 +64,10 @@ export async function pushBack(
       const next = pushes.slice(done, done + PUSHES_MAX)
       const { applied, stop } = await apply(raw, next).finally(() => services.host.redis.pins.end(raw.session))
       const replies = await Promise.all(applied.map((step) => replyOf(connection, step)))
-      for (const reply of stop instanceof ErrorReply ? [...replies, stop] : replies) {
-        const error = errorIn(reply)
-        done++
-        if (error !== undefined) [lost, failure] = [lost + 1, error]
+      for (const [i, reply] of (stop instanceof ErrorReply ? [...replies, stop] : replies).entries()) {
+        const [error, count] = [errorIn(reply), applied[i]?.count ?? 1]
+        done += count
+        if (error !== undefined) [lost, failure] = [lost + count, error]
       }
     }
   } catch (thrown) {

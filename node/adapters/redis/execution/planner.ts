@@ -2,7 +2,7 @@
  * Turns commands into a pipeline (wire/redis/operations.ts): one transaction for each command, or one for all commands
  * of an EXEC.
  *
- * Commands on in-memory keys go to the state machine unchanged (resident/router.ts). Other values are stored as message
+ * Commands on in-memory keys go to the state machine unchanged (`ResidentStep`). Other values are stored as message
  * bodies in the log, which the state machine does not read. For such a value, a command like INCR reads it from the
  * replica, and adds the condition that it has not changed. Later commands of the plan see the values that earlier
  * commands write (predictions.ts).
@@ -21,9 +21,8 @@ import {
   type Operation,
   type OperationType,
   type RawCommand,
-  type RedisTransaction,
 } from '../../../../wire/redis/operations.ts'
-import type { CommandResults, Result } from '../../../../wire/redis/results.ts'
+import type { Result } from '../../../../wire/redis/results.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { runInTimeSlices, TimeSlice } from '../../../base/time-slice.ts'
 import type { Args } from '../../../redis-keyspace/base/arguments.ts'
@@ -41,13 +40,13 @@ import type {
   UnpredictedList,
 } from '../command.ts'
 import { partsOf } from '../request-parts.ts'
-import { clientReply, planResident } from '../resident/commands.ts'
+import { planResident } from '../resident/commands.ts'
 import { CARRIED_BYTES_MAX, type Conversions } from '../resident/conversions.ts'
 import { Router, rawCommandOf } from '../resident/router.ts'
-import type { PlannedPublish } from './broadcasts.ts'
 import type { FrameMessage } from './frames.ts'
 import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, predict, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
+import { PlannedStep, ResidentStep, type Step } from './steps.ts'
 
 /** Is thrown when a command cannot be planned until an earlier command of the plan has been applied. */
 export class Dependency {
@@ -55,46 +54,6 @@ export class Dependency {
 
   constructor(name: string) {
     this.name = name
-  }
-}
-
-export interface PlannedAnswer {
-  readonly answer: Answer
-  /** The number of requests that this answer replies to. It is above 1 if consecutive commands were merged. */
-  readonly count: number
-  readonly operations: readonly Operation[]
-  /**
-   * Whether the operations include a write. If so, a failure while building the reply must not become an error reply,
-   * since the client would conclude that the write was not applied.
-   */
-  readonly writes: boolean
-}
-
-/** One transaction of a pipeline that is being planned. */
-export class Step {
-  readonly operations: Operation[] = []
-  readonly conditions: Condition[] = []
-  readonly commands: RawCommand[] = []
-  readonly messages: FrameMessage[] = []
-  readonly answers: PlannedAnswer[] = []
-  readonly publishes: PlannedPublish[] = []
-  /** Whether the commands of an EXEC that were planned so far include a script that may publish. */
-  hasScript = false
-  /** Whether one of the commands may write to in-memory keys. */
-  hasRawWrites = false
-  /**
-   * The streams that this transaction reads without a Redis group. Once it is applied, the connection registers with
-   * the cluster as a reader of them.
-   */
-  readonly streams: string[] = []
-  transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
-  results: readonly Result[] = []
-  commandResults: CommandResults | undefined
-  /** In a pipeline shared by several connections or transactions: the request's Redis commands and its own session. */
-  shared: Request['shared']
-
-  get count(): number {
-    return this.answers.reduce((sum, { count }) => sum + count, 0)
   }
 }
 
@@ -123,7 +82,7 @@ export class Planner implements Plan {
   readonly #carriedBytes: number
   readonly #requests: readonly Request[]
   #next = 0
-  #step = new Step()
+  #step = new PlannedStep()
   #bytes = 0
   #valueBytes = 0
   #messages = 0
@@ -160,18 +119,26 @@ export class Planner implements Plan {
   async pipeline(): Promise<void> {
     while (this.#hasCapacityFor(this.#requests[this.#next])) {
       const first = this.#next
-      const isLast = this.#requests[first]!.command!.flags?.includes('blocking')
+      const request = this.#requests[first]!
+      const { flags, isPop } = request.command as PlannedCommand
+      const isLast = request.shared === undefined && flags?.includes('blocking')
+      const isResident = request.shared !== undefined || (!this.isShared && this.router.isResident(request, false))
+      if (isResident && !isLast) {
+        this.hasPops ||= isPop === true
+        this.#addResident(request)
+        continue
+      }
       try {
-        const planning = this.#planNext()
+        const planning = this.#planNext(() => this.#plan(request, isResident))
         if (planning !== undefined) await planning
       } catch (thrown) {
         if (!(thrown instanceof Dependency)) throw thrown
         this.#next = first
         return
       }
-      this.hasPops ||= (this.#requests[first]!.command as PlannedCommand).isPop === true
+      this.hasPops ||= isPop === true
       this.steps.push(this.#step)
-      this.#step = new Step()
+      this.#step = new PlannedStep()
       if (isLast) return
     }
   }
@@ -186,9 +153,10 @@ export class Planner implements Plan {
     await runInTimeSlices(systemClock, this.router.prepare(this.#requests))
     for (const slice = new TimeSlice(systemClock); this.#next < this.#requests.length; ) {
       if (slice.isOver) await slice.next(systemClock)
-      const { args } = this.#requests[this.#next]!
+      const request = this.#requests[this.#next]!
+      const { args } = request
       try {
-        await this.#planNext()
+        await this.#planNext(() => this.#planInParts(request))
       } catch (thrown) {
         if (!(thrown instanceof Dependency)) throw thrown
         const { redis } = this.connection.services.host
@@ -207,7 +175,16 @@ export class Planner implements Plan {
     return this.#next === 0 || (isSmall && this.#messages + request.args.length <= limits.frameMessagesMax)
   }
 
-  #planNext(): Promise<void> | undefined {
+  #addResident({ command, args, bytes, shared }: Request): void {
+    const writes = this.isShared || (shared ?? command!.resident!).writes
+    const commands = shared?.commands ?? [rawCommandOf(this.connection, args)]
+    this.steps.push(new ResidentStep(commands, writes, this.#carried, shared))
+    this.hasRawWrites ||= writes
+    this.#bytes += bytes
+    this.#next++
+  }
+
+  #planNext(plan: () => Answer | Promise<Answer>): Promise<void> | undefined {
     const first = this.#next++
     const request = this.#requests[first]!
     const { operations, answers } = this.#step
@@ -225,7 +202,7 @@ export class Planner implements Plan {
       done(() => thrown)
     }
     try {
-      const answer = this.isTransaction ? this.#planInParts(request) : this.#plan(request)
+      const answer = plan()
       if (answer instanceof Promise) return answer.then(done, failed)
       done(answer)
     } catch (thrown) {
@@ -234,15 +211,8 @@ export class Planner implements Plan {
     return undefined
   }
 
-  #plan(request: Request): Answer | Promise<Answer> {
-    const { command, args, shared } = request
-    if (shared !== undefined) {
-      this.#step.shared = shared
-      const results = shared.commands.map((each) => this.addCommand(each, shared.writes || this.isShared))
-      return () => clientReply(shared.isExec ? results.map((result) => result()) : results[0]!())
-    }
-    if (!this.isShared && this.router.isResident(request, this.isTransaction))
-      return planResident(this, command!.resident!, args)
+  #plan({ command, args }: Request, isResident: boolean): Answer | Promise<Answer> {
+    if (isResident) return planResident(this, command!.resident!, args)
     return 'plan' in command!
       ? command.plan(this, args)
       : () => ('run' in command! ? command.run(this.connection, args) : null)
@@ -251,8 +221,9 @@ export class Planner implements Plan {
   /** Plans a multi-key command such as DEL key by key, since some keys may be queues and others in-memory values. */
   #planInParts(request: Request): Answer | Promise<Answer> {
     const parts = partsOf(request)
-    if (parts.length === 1) return this.#plan(request)
-    const answers = parts.map((part) => this.#plan(part) as () => Reply)
+    const plan = (part: Request) => this.#plan(part, this.router.isResident(part, true))
+    if (parts.length === 1) return plan(request)
+    const answers = parts.map((part) => plan(part) as () => Reply)
     return () => (request.command as PlannedCommand).combine!(answers.map((answer) => answer()))
   }
 
@@ -425,6 +396,12 @@ export class Planner implements Plan {
 
   require(condition: Condition): void {
     this.#step.conditions.push(condition)
+  }
+
+  get messages(): FrameMessage[] {
+    const messages: FrameMessage[] = []
+    for (const step of this.steps) for (const message of step.messages) messages.push(message)
+    return messages
   }
 
   get writes(): boolean {

@@ -3,7 +3,8 @@ import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { LoadedEntries, PipelineResult, Result } from '../../../../wire/redis/results.ts'
 import { Aggregate, Latin1Reply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import { UNCOUNTED_BYTES_MAX } from '../../shared/request-budget.ts'
-import type { Planner, Step } from './planner.ts'
+import type { Planner } from './planner.ts'
+import type { Step } from './steps.ts'
 
 const ITEM_BYTES = 16
 /** The objects that stand for a list element or a stream entry while it is loaded from disk. */
@@ -60,6 +61,10 @@ export function bytesOf(reply: Reply): number {
   if (reply instanceof Latin1Reply) return bytesOf(reply.reply)
   const items = reply instanceof Aggregate ? reply.items : reply
   let bytes = ITEM_BYTES
-  if (Array.isArray(items)) for (const item of items) bytes += bytesOf(item)
+  if (!Array.isArray(items)) return bytes
+  for (let i = 0; i < items.length; i++) {
+    const item: Reply = items[i]
+    bytes += typeof item === 'string' ? ITEM_BYTES + item.length : bytesOf(item)
+  }
   return bytes
 }

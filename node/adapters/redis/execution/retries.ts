@@ -21,8 +21,9 @@ import { rawCommandOf } from '../resident/router.ts'
 import { attempt, type Outcome } from './attempt.ts'
 import { ATTEMPTS_MAX, contended, sendPipeline } from './frames.ts'
 import type { AttemptResult } from './long-attempts.ts'
-import { Dependency, Planner, type Step } from './planner.ts'
+import { Dependency, Planner } from './planner.ts'
 import { BecameResident, Reads } from './reads.ts'
+import type { Step } from './steps.ts'
 
 /** The number of entries that are read at a time when a stream is converted to an in-memory (resident) key. */
 const CONVERTED_ENTRIES = 1_000
@@ -60,6 +61,7 @@ export class Retries {
   #conversions: Conversions | undefined
   #releaseLock: (() => void) | undefined
   #overtaken = 0
+  #isSplit = false
   /** Set once the transaction has exceeded a short attempt. */
   #long: ScriptIdentity | undefined
 
@@ -96,12 +98,12 @@ export class Retries {
         host.redis.pins.begin(this.#raw.session)
         const plan = new Planner(this.#connection, this.#reads, this.#requests, kind, this.#conversions)
         const result = await this.#attempt(plan).then(
-          (outcome) => this.#reasonOf(outcome) ?? outcome,
+          (outcome) => this.#resultOf(outcome),
           (thrown: unknown) => this.#resultOfThrown(thrown, plan),
         )
         if ('type' in result) this.#reads.discardLoaded()
         const outcome = 'type' in result ? await this.#prepare(result, plan) : result
-        if (outcome !== undefined) return outcome
+        if (outcome !== undefined) return this.#isSplit ? { ...outcome, isSplit: true } : outcome
         this.#reads.discardLoaded()
       }
     } finally {
@@ -116,6 +118,14 @@ export class Retries {
     // A backoff must not keep other clients waiting for room. Only one long attempt is planned and sent at a time.
     this.#connection.releaseBudgets()
     return longAttempts.run(host.userOf(this.#raw.session) ?? '', this.#long, this.#signal, send, attemptResultOf)
+  }
+
+  #resultOf(outcome: Outcome): Reason | Outcome {
+    const { applied, stopped, stop } = outcome
+    // Merged commands are refused together, although there may be room for some. So they are sent again.
+    if (this.#watched === undefined && stop instanceof ErrorReply && stopped!.count > 1)
+      return applied.length > 0 ? { ...outcome, stop: undefined } : { type: 'rejectedTogether' }
+    return this.#reasonOf(outcome) ?? outcome
   }
 
   #reasonOf({ applied, stopped, stop }: Outcome): Reason | undefined {
@@ -142,6 +152,7 @@ export class Retries {
       case 'entryFull':
         return undefined
       case 'rejectedTogether':
+        this.#isSplit = true
         return this.#sendAlone()
       case 'conflict':
         return this.#afterConflict(reason.step, reason.condition, plan)

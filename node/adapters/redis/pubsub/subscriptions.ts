@@ -1,7 +1,7 @@
 /** The channels and patterns that one connection has subscribed to. */
 
-import { matchesGlob } from '../../../redis-keyspace/base/glob.ts'
-import { bytesOfName, channelOf } from '../../../redis-keyspace/base/names.ts'
+import { literalPrefixOf, matchesGlob } from '../../../redis-keyspace/base/glob.ts'
+import { bytesOfName, channelOf, textOfName } from '../../../redis-keyspace/base/names.ts'
 import { Aggregate, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
@@ -86,7 +86,8 @@ export class Subscriptions {
       kind,
       name: isPattern ? GLOB + text : channelOf(own),
       user,
-      matches: isPattern ? (channel) => matchesGlob(own, bytesOfName(channel)) : undefined,
+      matches: isPattern ? (channel) => matchesGlob(text, textOfName(channel)) : undefined,
+      prefix: isPattern ? literalPrefixOf(text) : undefined,
       deliver(channel, message) {
         if (!subscriber.may(channel)) return false
         const names = isPattern ? [own, bytesOfName(channel)] : [own]

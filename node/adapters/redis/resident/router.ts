@@ -23,8 +23,29 @@ export function anyNameOf({ database }: Connection, key: Buffer): string {
   return nameOfKey(latin1Of(key), database)
 }
 
-export function rawCommandOf({ database, version, services: { host } }: Connection, args: Args): RawCommand {
-  return { database, isResp3: version === 3, otherVoters: host.cluster.otherVoters, args: args.map(latin1Of) }
+/** A client's command. Its arguments become strings only if they are needed, as for a read on the replica. */
+class ClientCommand implements RawCommand {
+  readonly database: number
+  readonly isResp3: boolean
+  readonly otherVoters: number
+  readonly bytes: Args
+  #args: readonly string[] | undefined
+
+  constructor({ database, version, services }: Connection, bytes: Args) {
+    this.database = database
+    this.isResp3 = version === 3
+    this.otherVoters = services.host.cluster.otherVoters
+    this.bytes = bytes
+  }
+
+  get args(): readonly string[] {
+    this.#args ??= this.bytes.map(latin1Of)
+    return this.#args
+  }
+}
+
+export function rawCommandOf(connection: Connection, args: Args): RawCommand {
+  return new ClientCommand(connection, args)
 }
 
 export function hasOneListOrStream({ family, keys }: KeyspaceCommand): boolean {
@@ -43,6 +64,8 @@ export class Router {
   #forced: ReadonlySet<string>
   /** The facts from the replica on which this router's decisions rely. Each function tells whether one still holds. */
   readonly #assumptions: (() => boolean)[] = []
+  /** The same for the forms of keys: each name is followed by its form. */
+  readonly #forms: string[] = []
   /**
    * The keys that earlier requests of the pipeline access in the log instead of in memory. Later requests access these
    * keys in the same way if they can.
@@ -56,6 +79,8 @@ export class Router {
 
   /** Whether the replica's keys have changed so that an earlier decision of this router may now be wrong. */
   get isStale(): boolean {
+    const [forms, { redis }] = [this.#forms, this.#connection.services.host]
+    for (let i = 0; i < forms.length; i += 2) if (redis.formOf(forms[i]!) !== forms[i + 1]) return true
     return this.#assumptions.some((holds) => !holds())
   }
 
@@ -81,21 +106,28 @@ export class Router {
       return false
     if (isResidentOnly || 'run' in request.command!) return true
     const { family, writes } = resident
-    let names = keysOf(request).map((key) => validNameOf(key, this.#connection.database) ?? '')
+    let names = keysOf(request).map(this.#nameOf)
     // If a key is too long, pass the command to the state machine, which replies with the error.
-    if (names.includes('')) return true
-    if (names.some((name) => this.#forced.has(name) || isLongName(name))) return true
+    for (const name of names) if (name === '' || this.#forced.has(name) || isLongName(name)) return true
     if (family !== undefined) {
       const used = family === 'list' && !isTransaction ? this.#usedLists(request, names) : names
-      if (used.some((name) => this.isResidentAs(name, family))) return true
+      for (const name of used) if (this.isResidentAs(name, family)) return true
     } else if (valueAt === undefined || request.args[valueAt]!.length <= RESIDENT_SET_BYTES_MAX) {
-      names = names.filter((name) => this.#staysLogged(name, writes, request))
-      if (names.length === 0) return true
+      let logged: string[] | undefined
+      for (const name of names) {
+        if (!this.#staysLogged(name, writes, request)) continue
+        logged ??= []
+        logged.push(name)
+      }
+      if (logged === undefined) return true
+      names = logged
     }
     this.#logged ??= new Set()
     for (const name of names) this.#logged.add(name)
     return false
   }
+
+  readonly #nameOf = (key: Buffer): string => validNameOf(key, this.#connection.database) ?? ''
 
   isResidentAs(name: string, family: 'list' | 'stream'): boolean {
     return this.#forced.has(name) || isResidentForm(this.#formOf(name), family)
@@ -129,7 +161,7 @@ export class Router {
   #formOf(name: string): KeyForm {
     const { redis } = this.#connection.services.host
     const form = redis.formOf(name)
-    this.#assumptions.push(() => redis.formOf(name) === form)
+    this.#forms.push(name, form)
     return form
   }
 }

@@ -5,15 +5,16 @@
  * No transaction of a batch can be undone alone. So a batch is dropped at the first obstacle, and its transactions run
  * one by one. The same holds near a limit, where each transaction has its own right to the reserves.
  */
-import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { CommandResults } from '../../../../wire/redis/results.ts'
 import { COMMAND_UNITS_MAX } from '../../../redis-keyspace/base/meter.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
-import type { Session } from '../../state/state.ts'
+import type { Session, State } from '../../state/state.ts'
 import { accountForBatch, mayCommitAsBatch } from '../frameworks/index.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { fixedBudget } from './budgets.ts'
 import { Commit } from './commit.ts'
+import { TransactionKeyspace } from './keyspace.ts'
 import { isShortOfRoom } from './reserves.ts'
 import { keyspaceFor, runCommands, UNITS_PER_ROUTING } from './run.ts'
 
@@ -28,7 +29,38 @@ const SCRIPT = /^script$/i
 export function mayJoinBatch(transaction: RedisTransaction | undefined): boolean {
   if (transaction?.commands === undefined || transaction.operations.length > 0) return false
   const { commands, conditions, contents } = transaction
-  return (conditions ?? contents) === undefined && commands.every(({ args }) => !SCRIPT.test(args[0]!))
+  return (conditions ?? contents) === undefined && !commands.some(isScriptCommand)
+}
+
+function isScriptCommand({ args }: RawCommand): boolean {
+  return args[0]!.length === 'script'.length && SCRIPT.test(args[0]!)
+}
+
+/** Runs reads beginning at `from` on a replica. They change nothing, so the results before the first obstacle are kept. */
+export function readBatch(
+  state: State,
+  session: Session,
+  transactions: readonly RedisTransaction[],
+  from: number,
+  seed: number,
+  aheadMs: number,
+): { results: CommandResults[]; work: number } {
+  const keyspace = new TransactionKeyspace(
+    state,
+    session,
+    transactions[from]!,
+    fixedBudget(2 * BATCH_UNITS),
+    seed,
+    aheadMs,
+  )
+  keyspace.beginBatch()
+  const all: CommandResults[] = []
+  for (let i = from; keyspace.units < BATCH_UNITS && mayJoinBatch(transactions[i]); i++) {
+    const results = runCommands(keyspace, transactions[i]!)
+    if (!('replies' in results) || results.rejection !== undefined) break
+    all.push(results)
+  }
+  return { results: all, work: all.length + Math.floor(keyspace.units / UNITS_PER_ROUTING) }
 }
 
 /** Applies transactions beginning at `from`, and returns their results. Returns none if the batch is dropped. */

@@ -140,7 +140,8 @@ export class Drafts {
   /** Prepares the drafts for the next transaction of a batch. Returns the number of written strings and hashes. */
   endTransaction(): number {
     let values = 0
-    for (const { draft, bytes, length } of this.#written.splice(0)) {
+    for (let written = this.#written.pop(); written !== undefined; written = this.#written.pop()) {
+      const { draft, bytes, length } = written
       const { name, row, value } = dropIfEmpty(draft)
       draft.isWritten = false
       this.hasPopped ||= (poppableLengthOf(draft) ?? length) < length

@@ -37,7 +37,7 @@ export function formOf(state: State, name: string): KeyForm {
         : 'none'
   }
   const { value, bytes } = row
-  if (kindOf(state, name) !== 'value') return 'object'
+  if (objectAt(state, name) !== undefined && kindOf(state, name) !== 'value') return 'object'
   if (value !== undefined)
     return typeof value === 'object' && (value.type === 'list' || value.type === 'stream') ? value.type : 'resident'
   const fits =

@@ -4,12 +4,10 @@ import { type Meter, STEP_UNITS } from '../../../redis-keyspace/base/meter.ts'
 import { DATABASES, databaseOf } from '../../../redis-keyspace/base/names.ts'
 import { keyDirectoryOf, type State } from '../../state/state.ts'
 import { listLength, visibleKindOf } from '../commands/keys.ts'
-import { hashOfName, scanValues, valueCount } from '../directory.ts'
+import { hashOfName, PAGE_KEYS_MAX, scanValues, valueCount } from '../directory.ts'
 import { isSpared, keyExpiresMs, objectAt, valueAt } from '../rules/key-names.ts'
 import { type Draft, type Drafts, dropIfEmpty, isPresent } from './drafts.ts'
 
-/** The most values of one page, whatever the client asks for. */
-const PAGE_KEYS_MAX = 10_000
 /** The cost of checking whether a queue, a stream or an uncommitted key belongs in a SCAN reply. */
 const NAME_UNITS = 4 * STEP_UNITS
 
@@ -51,7 +49,7 @@ export function keyCounts(state: State): KeyCount[] {
 
 /**
  * The cursor is a hash value, so it is valid at every node, and stays valid when keys are added or deleted.
- * `withSpared` adds the queues and streams of other protocols.
+ * `withSpared` adds the queues and streams of other protocols. Only names with the `prefix` are returned.
  */
 export function scanKeys(
   state: State,
@@ -61,13 +59,17 @@ export function scanKeys(
   meter: Meter,
   drafts?: Drafts,
   withSpared = false,
+  prefix = '',
 ): KeyPage {
   // Every SCAN call visits all queues and streams. Return at least as many keys, to amortize that cost.
   const wanted = Math.min(PAGE_KEYS_MAX, Math.max(count, state.queues.size + state.streams.size))
-  const page = scanValues(state, database, cursor, wanted)
+  const page = scanValues(state, database, cursor, wanted, prefix)
   meter.charge(STEP_UNITS * page.work)
   const isInPage = (name: string) => hashOfName(name) >= cursor && (page.cursor === 0 || hashOfName(name) < page.cursor)
-  const names = new Set([...page.names, ...objectNames(state, database, meter, '', withSpared).filter(isInPage).sort()])
+  const names = new Set([
+    ...page.names,
+    ...objectNames(state, database, meter, prefix, withSpared).filter(isInPage).sort(),
+  ])
   for (const draft of changesOf(drafts, database, meter)) {
     if (!isPresent(draft)) names.delete(draft.name)
     else if (isInPage(draft.name)) names.add(draft.name)

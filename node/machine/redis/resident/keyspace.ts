@@ -6,7 +6,7 @@ import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operat
 import { isRead } from '../../../../wire/redis/operations.ts'
 import type { AuditedChange, Publication } from '../../../../wire/redis/results.ts'
 import { hasArity } from '../../../redis-keyspace/base/arguments.ts'
-import { bytesOfLatin1, latin1Of } from '../../../redis-keyspace/base/bytes.ts'
+import { bytesOfLatin1 } from '../../../redis-keyspace/base/bytes.ts'
 import { error, Refusal, wrongArity, wrongType } from '../../../redis-keyspace/base/errors.ts'
 import {
   Abort,
@@ -17,7 +17,7 @@ import {
   OverBudget,
   STEP_UNITS,
 } from '../../../redis-keyspace/base/meter.ts'
-import { channelOf, keyOf, nameOfKey, namePrefixOf } from '../../../redis-keyspace/base/names.ts'
+import { channelOf, keyTextOf, nameOfKey, namePrefixOf } from '../../../redis-keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Keyspace, KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
 import { findCommand, keysOf } from '../../../redis-keyspace/table.ts'
@@ -257,7 +257,11 @@ export class TransactionKeyspace implements Keyspace {
         : undefined
     if (items === undefined) return
     this.meter.charge(STEP_UNITS * items.length)
-    for (const item of items) this.#chargeFor(item)
+    for (let i = 0; i < items.length; i++) {
+      const item = items[i]!
+      if (typeof item === 'string') this.meter.chargeBytes(item.length)
+      else this.#chargeFor(item)
+    }
   }
 
   #authorize(command: KeyspaceCommand, args: readonly string[]): void {
@@ -475,8 +479,7 @@ export class TransactionKeyspace implements Keyspace {
   #visibleKeys(names: readonly string[]): string[] {
     return names.flatMap((name) => {
       this.meter.charge(ELEMENT_UNITS + name.length)
-      const key = may(this.#state, this.#session, 'see', name) && keyOf(name, this.#command!.database)
-      return key ? latin1Of(key) : []
+      return may(this.#state, this.#session, 'see', name) ? (keyTextOf(name, this.#command!.database) ?? []) : []
     })
   }
 
