@@ -17,6 +17,8 @@ export interface PeerStatus {
   readonly mode: PeerMode
   /** Whether the peer has responded within an election timeout, its log matches the leader's, and it is not in doubt. */
   readonly isReplicating: boolean
+  /** The leader's tick at the peer's latest response. */
+  readonly activeTick: number
   /** Not 0 if the peer may have lost synced state, so its responses do not count. The number identifies the loss. */
   readonly doubt: number
 }
@@ -77,7 +79,7 @@ export function statusOf(state: RaftState): RaftStatus {
 function peersOf(state: RaftState, membership: Membership): readonly PeerStatus[] {
   const members = state.progress.filter(({ member }) => isAmong(allMembers(membership), member))
   return members.map((progress: Progress) => {
-    const { member, matchIndex, mode, counts, doubt } = progress
+    const { member, matchIndex, mode, counts, doubt, activeTick } = progress
     return {
       id: member.id,
       incarnation: member.incarnation,
@@ -86,6 +88,7 @@ function peersOf(state: RaftState, membership: Membership): readonly PeerStatus[
       lagEntries: state.log.lastIndex - matchIndex,
       mode,
       isReplicating: isReplicating(state, progress),
+      activeTick,
       doubt: counts ? 0 : doubt,
     }
   })

@@ -277,9 +277,12 @@ function addBroadcasts(registry: Registry, { sent, delivered, missed, listeners,
 }
 
 function addRaft(registry: Registry, groups: readonly RaftMetrics[]): void {
-  const samples = (value: (group: RaftMetrics) => number): Sample[] =>
-    groups.map((group) => [raftLabels(group), value(group)])
-  const gauge = (name: string, help: string, value: (group: RaftMetrics) => number) =>
+  const samples = (value: (group: RaftMetrics) => number | undefined): Sample[] =>
+    groups.flatMap((group): Sample[] => {
+      const sample = value(group)
+      return sample === undefined ? [] : [[raftLabels(group), sample]]
+    })
+  const gauge = (name: string, help: string, value: (group: RaftMetrics) => number | undefined) =>
     addGauges(registry, `meshmq_raft_${name}`, help, samples(value))
   gauge('term', "Raft's current term", (group) => group.term)
   gauge('commit_index', 'Last log index known to be committed', (group) => group.commitIndex)

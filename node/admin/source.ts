@@ -160,8 +160,8 @@ export interface RaftMetrics
   readonly incarnation: number
   readonly isLeader: boolean
   readonly isVoter: boolean
-  /** How many more voters may fail. Negative without a majority. */
-  readonly spareVoters: number
+  /** How many more voters may fail. Negative without a majority. Undefined on a node that is no member. */
+  readonly spareVoters: number | undefined
   /** The replication lag of each peer; empty unless this node is the leader. */
   readonly peers: readonly { readonly id: string; readonly lagEntries: number }[]
   /** Elections that this node started since its process began. */

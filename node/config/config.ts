@@ -81,8 +81,8 @@ export interface BaseNodeOptions {
   readonly dataDir: string
   /**
    * The members that bootstrap a new cluster, this node included: each id, and the URL at which its peers reach it
-   * (`ws://host:port`). Later, an entry overrides the address that the cluster has stored for that member. Required
-   * without `join`. Flag: `--cluster`.
+   * (`ws://host:port`). Later, an entry overrides the address that the cluster has stored for that member, unless the
+   * member has left the entry's address. Required without `join`. Flag: `--cluster`.
    */
   readonly cluster?: Readonly<Record<string, string>> | undefined
   /**

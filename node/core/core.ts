@@ -445,6 +445,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       const advice = 'to bring it back, empty its data directory, and start it with the option join'
       const what = `node '${config.id}' was removed from the cluster: ${advice}`
       if (failsWhenRemoved) this.fail(new MeshError('Precondition', what))
+      else this.readiness.onRemoved()
     }
     const onFatal = this.#onFatal
     return new MembershipService({
@@ -452,6 +453,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       config,
       vanishedAfterMs,
       replica,
+      isHeapFull: () => this.heap?.raisesAlarm === true && this.heap.level !== 'none',
       mesh,
       addresses,
       operations,
@@ -526,6 +528,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       ownMembership: this.membershipService.own,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,
+      isRemoved: () => this.readiness.isRemoved,
       isWriteStalled: () => isWriteStalled?.() ?? false,
       memoryBytes,
       failure: () => this.#failure,

@@ -21,6 +21,7 @@ export class Readiness implements ReplicaObserver {
   #stopReason: Error | undefined
   #cancelLeaderless: (() => void) | undefined
   #hasServed = false
+  #isRemoved = false
 
   constructor(options: ReadinessOptions) {
     this.#options = options
@@ -29,6 +30,11 @@ export class Readiness implements ReplicaObserver {
   /** Whether the node has caught up with a leader since it started. */
   get hasServed(): boolean {
     return this.#hasServed
+  }
+
+  /** Whether the cluster has removed this node, which its log need not show. */
+  get isRemoved(): boolean {
+    return this.#isRemoved
   }
 
   /** Resolves when the node serves clients. Rejects when the node fails or stops first. */
@@ -71,11 +77,22 @@ export class Readiness implements ReplicaObserver {
     else this.#open()
   }
 
+  /** The node has no leader from now on, but its clients must not conclude that the cluster has none. */
+  onRemoved(): void {
+    const { gateway, replica } = this.#options
+    // An operator may have added the node again since the leader has answered.
+    if (replica.ready || this.#stopReason !== undefined) return
+    this.#isRemoved = true
+    gateway.shut('Connection', 'this node was removed from the cluster: connect to its current members')
+  }
+
   /** The time counts from the loss of the leader; failed elections do not reset it. */
   #armLeaderless(): () => void {
     const { clock, config, gateway } = this.#options
     if (this.#stopReason === undefined) {
-      return clock.setTimer(config.leaderlessCloseMs, () => gateway.shutUntilLeader())
+      return clock.setTimer(config.leaderlessCloseMs, () => {
+        if (!this.#isRemoved) gateway.shutUntilLeader()
+      })
     }
     // The node is shutting down, and waits for its clients to move to other nodes. They cannot move without a leader,
     // for example when the whole cluster stops. So end the wait after two election timeouts.
@@ -85,6 +102,7 @@ export class Readiness implements ReplicaObserver {
   #open(): void {
     if (!this.#options.replica.ready || this.#stopReason !== undefined) return
     this.#hasServed = true
+    this.#isRemoved = false
     this.#options.gateway.open()
     this.#wake()
   }

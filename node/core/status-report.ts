@@ -77,9 +77,10 @@ export interface StatusReporterOptions {
   readonly stalledGroups: { readonly count: number }
   readonly machineUpgrade: MachineUpgrade
   readonly addresses: AddressBook
-  readonly ownMembership: Pick<OwnMembership, 'refusal'>
+  readonly ownMembership: Pick<OwnMembership, 'refusal' | 'waitsForHeap'>
   readonly wal: Wal
   readonly hasServed: () => boolean
+  readonly isRemoved: () => boolean
   readonly isWriteStalled: () => boolean
   /** How far the wall clock is ahead of the other members' clocks, milliseconds; undefined while unknown. */
   readonly clockAheadMs: () => number | undefined
@@ -224,6 +225,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     }
     if (!replica.ready) return warnings
     if (ownMembership.refusal !== undefined) warnings.push(`the address is not stored: ${ownMembership.refusal}`)
+    if (ownMembership.waitsForHeap) warnings.push('this node stays a learner until its heap has room')
     const voters = replica.membership!.voters.length
     // A single node is no cluster that has lost its redundancy.
     if (voters > 1 && this.#spareVoters() < 1) {
@@ -339,6 +341,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const raft = replica.driver.status()
     const { term, commitIndex, appliedIndex, role, elections, isVoter, firstIndex, checkpointIndex, doubt, peers } =
       raft
+    const isOutside = !raft.isMember || this.#options.isRemoved()
     const { bytes, made, installed, missingBodies, repairedBodies } = checkpointing.status
     const schedules = {
       count: machine.schedules.count,
@@ -356,7 +359,7 @@ export class StatusReporter implements AdminSource, StatusReport {
           isLeader: role === 'leader',
           electionsTotal: elections,
           isVoter,
-          spareVoters: this.#spareVoters(),
+          spareVoters: isOutside ? undefined : this.#spareVoters(),
           firstIndex,
           checkpointIndex,
           doubt,

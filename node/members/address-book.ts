@@ -1,10 +1,11 @@
 /**
  * Knows where the other nodes are, and tells the mesh whom to dial. An entry of the option `cluster` comes first, so
- * that an operator can always correct an address. Next is the newest membership in the log, and then the applied one,
- * whose members may still be needed to commit their own removal.
+ * that an operator can correct an address, unless it names one that the member has left. Next is the newest membership in
+ * the log, and then the applied one, whose members may still be needed to commit their own removal.
  *
- * A membership's addresses are used only if it lists this directory where it runs. A directory that runs elsewhere may be
- * a copy, which must never reach the original cluster. It dials what its options name, and the leader that those name.
+ * A directory that runs elsewhere than a membership says may be a copy, which must never reach the original cluster. It
+ * dials what its options name, and the leader that those name. It uses that membership's addresses only when its options
+ * have led it to one of them.
  */
 import { allMembers, isSameMember, type Member, type Membership } from '../../raft/index.ts'
 import { featureVersions } from '../../wire/features.ts'
@@ -15,7 +16,7 @@ import type { Mesh } from '../peers/mesh.ts'
 
 export interface AddressBookOptions {
   readonly config: NodeConfig
-  readonly mesh: Pick<Mesh, 'follow' | 'self' | 'urlOf'>
+  readonly mesh: Pick<Mesh, 'follow' | 'identities' | 'self' | 'urlOf'>
   /** Whether clients must log in. */
   readonly needsLogin: () => boolean
   readonly applied: () => Membership | undefined
@@ -29,8 +30,8 @@ export function hasAddresses(membership: Pick<Membership, 'machineVersion'> | un
 
 export class AddressBook {
   readonly #options: AddressBookOptions
-  /** The leader that another node has named last. This node's log may not list it. */
-  #hint: { readonly id: string; readonly url: string } | undefined
+  /** The addresses that the answers to this node's calls have named, by id. Its log may not list those nodes. */
+  readonly #hints = new Map<string, string>()
 
   constructor(options: AddressBookOptions) {
     this.#options = options
@@ -40,20 +41,21 @@ export class AddressBook {
   update(): void {
     const { config, mesh } = this.#options
     const urls = new Map<string, string>()
-    for (const id of new Set([...this.ids(), ...(this.#hint === undefined ? [] : [this.#hint.id])])) {
+    for (const id of new Set([...this.ids(), ...this.#hints.keys()])) {
       const url = id === config.id ? undefined : this.urlOf(id)
       if (url !== undefined) urls.set(id, url)
     }
     mesh.follow(urls)
   }
 
-  hint(leader: { readonly id: string; readonly url: string }): void {
-    this.#hint = leader
+  hint(id: string, url: string): void {
+    if (id === this.#options.config.id) return
+    this.#hints.set(id, url)
     this.update()
   }
 
-  forgetHint(): void {
-    this.#hint = undefined
+  forgetHints(): void {
+    this.#hints.clear()
   }
 
   /** This node, the members, and the nodes of the option `cluster` that are not known to be removed. */
@@ -68,14 +70,25 @@ export class AddressBook {
   urlOf(id: string): string | undefined {
     const { config, mesh } = this.#options
     if (id === config.id) return config.advertise ?? this.#configured(id)
-    const url = this.#stored(id) ?? (this.#hint?.id === id ? this.#hint.url : undefined)
+    const url = this.#stored(id)?.url ?? this.#hints.get(id)
     return this.#configured(id) ?? (url === undefined ? mesh.urlOf(id) : this.toDial(url))
   }
 
-  /** The address to store for a node, as far as this node knows one that others can dial. */
-  toStore(id: string): string | undefined {
+  /** The address of a node, as far as this node knows one that others can dial. */
+  toShare(id: string): string | undefined {
     const url = this.urlOf(id)
     return url !== undefined && isDialable(url) ? url : undefined
+  }
+
+  /**
+   * The address to store for a member that has not asked for that. It must agree with what the member advertises. An
+   * entry in `cluster` may be this node's own route, which would later count as an address that the member has left.
+   */
+  toStore(id: string): string | undefined {
+    const { config, mesh } = this.#options
+    const url = this.toShare(id)
+    const agrees = (peer: PeerIdentity) => peer.url === undefined || isSameHost(peer.url, url)
+    return id === config.id || mesh.identities(id).some(agrees) ? url : this.#stored(id)?.url
   }
 
   toDial(url: string): string {
@@ -90,7 +103,7 @@ export class AddressBook {
 
   /** The stored address of a member, if the option `cluster` overrides it with another one. */
   overridden(id: string): string | undefined {
-    const stored = this.#stored(id)
+    const stored = this.#stored(id)?.url
     return stored === undefined || this.toDial(stored) === this.urlOf(id) ? undefined : stored
   }
 
@@ -116,17 +129,19 @@ export class AddressBook {
 
   #configured(id: string): string | undefined {
     const { cluster } = this.#options.config
-    return Object.hasOwn(cluster, id) ? cluster[id] : undefined
+    if (!Object.hasOwn(cluster, id)) return undefined
+    return this.#stored(id)?.formerUrls?.some((url) => isSameHost(url, cluster[id])) ? undefined : cluster[id]
   }
 
   /** While a new directory replaces a voter, the address is the learner's. */
-  #stored(id: string): string | undefined {
+  #stored(id: string): Member | undefined {
     const { applied, newest } = this.#options
     const members = [applied(), newest()].flatMap((membership) => {
       const own = this.#ownIn([...allMembers(membership), ...(membership?.removed ?? [])])
-      return own !== undefined && this.#isHere(own) ? allMembers(membership) : []
+      const isFound = allMembers(membership).some((member) => isSameHost(member.url, this.#hints.get(member.id)))
+      return own !== undefined && (this.#isHere(own) || isFound) ? allMembers(membership) : []
     })
-    return members.findLast((member) => member.id === id && member.url !== undefined)?.url
+    return members.findLast((member) => member.id === id && member.url !== undefined)
   }
 
   #ownIn(members: readonly Member[]): Member | undefined {
@@ -134,9 +149,12 @@ export class AddressBook {
     return members.find((member) => isSameMember(member, { id, incarnation }))
   }
 
-  /** A change between `ws` and `wss` is no move. */
   #isHere({ url }: Member): boolean {
-    const { advertise } = this.#options.config
-    return url === undefined || (advertise !== undefined && new URL(url).host === new URL(advertise).host)
+    return url === undefined || isSameHost(url, this.#options.config.advertise)
   }
+}
+
+/** A change between `ws` and `wss` is no move. */
+function isSameHost(one: string | undefined, other: string | undefined): boolean {
+  return one !== undefined && other !== undefined && (one === other || new URL(one).host === new URL(other).host)
 }

@@ -45,7 +45,7 @@ export class Admission {
     if (call === 'identify') return {}
     const { addresses, replica } = this.#options
     const { leader: id, established } = replica.role
-    const url = id === undefined ? undefined : addresses.toStore(id)
+    const url = id === undefined ? undefined : addresses.toShare(id)
     const named = id === undefined || url === undefined ? {} : { leader: { id, url } }
     // A leader that has moved first replaces the stored addresses, which may be those of another cluster.
     if (!established || addresses.hasMoved || this.#busy.has(caller.node)) return named
@@ -120,7 +120,7 @@ export class Admission {
     }
     if (joinsAs === undefined)
       throw new MeshError('NotFound', `'${id}' is not a member: start it with the option join, or run ${add}`)
-    if (addresses.toStore(own) === undefined) {
+    if (addresses.toShare(own) === undefined) {
       throw new MeshError(
         'Precondition',
         `the leader ${own} has no address that others can dial: set its option advertise`,
@@ -161,36 +161,21 @@ export class Admission {
     if (!addresses.trusts(url!) && addresses.toDial(url!) !== addresses.urlOf(id)) {
       throw new MeshError('Precondition', `'${id}' does not call from its address: run 'meshmq cluster remove ${id}'`)
     }
-    const answered = await this.#answeringVoters(member)
-    await operations.remove(id, timeoutMs, () => this.#requireQuorumWithout(member, answered))
+    await operations.remove(id, timeoutMs, () => this.#requireQuorumWithout(member))
     logger.info('a member has left', { peer: id })
-  }
-
-  /** Calls the voters that would remain, since Raft counts a silent one as replicating for an election timeout. */
-  async #answeringVoters(leaving: Member): Promise<Member[]> {
-    const { addresses, mesh, replica } = this.#options
-    const { membership, peers } = replica.driver.status()
-    if (!membership?.voters.some(({ id }) => id === leaving.id)) return []
-    const voters = peers.filter(({ id, isReplicating, role }) => role === 'voter' && isReplicating && id !== leaving.id)
-    const urls = voters.flatMap(({ id }) => addresses.urlOf(id) ?? [])
-    const results = await Promise.all(urls.map((url) => mesh.call(url, 'identify')))
-    return results.flatMap((result) =>
-      typeof result === 'string' ? [] : { id: result.peer.node, incarnation: result.peer.incarnation },
-    )
   }
 
   /**
    * A cluster whose voters all run may shrink. While one of them is missing, a voter may leave only if yet another one
    * could fail afterwards. Raft itself demands no more than a majority.
    */
-  #requireQuorumWithout(member: Member, answered: readonly Member[]): void {
+  #requireQuorumWithout(member: Member): void {
     const { own, replica } = this.#options
     const { membership, peers } = replica.driver.status()
     const voters = membership?.voters ?? []
     const remaining = voters.filter(({ id }) => id !== member.id)
     const isUp = (voter: Member) =>
-      voter.id === own ||
-      (isAmong(answered, voter) && peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating))
+      voter.id === own || peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating)
     const missing = remaining.filter((voter) => !isUp(voter)).map(({ id }) => id)
     if (remaining.length === voters.length || missing.length === 0 || spareVoters(remaining, isUp) > 0) return
     const advice = `start or remove ${missing.join(', ')} first`

@@ -17,6 +17,7 @@ import {
   isSameMember,
   type Membership,
   type MembershipChange,
+  type PeerStatus,
   type RaftStatus,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -83,7 +84,7 @@ export interface MembershipOperationsOptions {
   readonly own: string
   /** Whether this node would bootstrap a cluster alone if its directory were empty. */
   readonly isSoleFounder: boolean
-  readonly addresses: Pick<AddressBook, 'toStore' | 'toDial'>
+  readonly addresses: Pick<AddressBook, 'toShare' | 'toDial'>
   /** Finds out which node answers at an address. Resolves with the reason if none does. */
   readonly identify: (url: string) => Promise<CallResult | string>
   /** Whether the state machine can record the start of a node with this id. */
@@ -176,7 +177,7 @@ export class MembershipOperations {
     const { addresses, applied, own, peer } = this.#options
     // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
-    const [known, isStored] = [addresses.toStore(id), hasAddresses(applied())]
+    const [known, isStored] = [addresses.toShare(id), hasAddresses(applied())]
     const url = given ?? known
     if (url === undefined) {
       throw new MeshError(
@@ -276,6 +277,7 @@ export class MembershipOperations {
   async #change(change: MembershipChange, deadlineMs: number, check: () => void = () => {}): Promise<void> {
     const id = subjectOf(change)
     for (;;) {
+      if (change.type === 'remove' || change.type === 'promote') await this.#hearFromPeers(change)
       check()
       const done = this.#options.driver.changeMembership(change)
       if (typeof done !== 'string') return this.#committed(change, deadlineMs)
@@ -283,6 +285,19 @@ export class MembershipOperations {
       if (this.#options.clock.now() >= deadlineMs) throw new MeshError('Timeout', this.#waited(done, id), notApplied)
       await this.#pause()
     }
+  }
+
+  /**
+   * Raft judges a new set of voters by the peers that are replicating, and counts a silent one among them for an election
+   * timeout. So this waits until each of those in the new set has either responded again, or no longer counts.
+   */
+  async #hearFromPeers({ type, id }: { readonly type: 'remove' | 'promote'; readonly id: string }): Promise<void> {
+    const { driver } = this.#options
+    const willVote = (peer: PeerStatus) => (peer.id === id ? type === 'promote' : peer.role === 'voter')
+    const awaited = driver.status().peers.filter(willVote)
+    const isUnsure = (peer: PeerStatus) =>
+      peer.isReplicating && awaited.some((each) => isSameMember(each, peer) && each.activeTick === peer.activeTick)
+    while (driver.status().peers.some(isUnsure)) await this.#pause()
   }
 
   #waited(rejection: ChangeRejection, id: string): string {

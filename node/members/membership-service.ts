@@ -22,6 +22,7 @@ export interface MembershipServiceOptions {
   readonly config: NodeConfig
   readonly vanishedAfterMs?: number | undefined
   readonly replica: Replica
+  readonly isHeapFull: () => boolean
   readonly mesh: Mesh
   readonly addresses: AddressBook
   readonly operations: MembershipOperations
@@ -67,7 +68,7 @@ export class MembershipService {
 
   /**
    * A leader that has moved may lead a copy of the cluster. So it replaces all addresses in one change, and drops those
-   * that only the log has. Their members tell it again, if their options name this cluster.
+   * that it cannot confirm. Their members tell it again, if their options name this cluster.
    */
   #storeAddresses(): void {
     const { addresses, replica } = this.#options

@@ -36,6 +36,8 @@ export interface OwnMembershipOptions {
   readonly replica: Pick<Replica, 'driver' | 'handOver' | 'member' | 'membership' | 'registered' | 'role'>
   readonly mesh: Pick<Mesh, 'call'>
   readonly addresses: AddressBook
+  /** Whether this node would raise the memory alarm as a voter. */
+  readonly isHeapFull: () => boolean
   /** Answers a call while this node leads. */
   readonly answer: (caller: PeerIdentity, call: MemberCall) => Promise<CallAnswer>
   /** Called, perhaps repeatedly, when the cluster has removed this node, and not through `leave`. */
@@ -65,6 +67,12 @@ export class OwnMembership {
     return this.#refusal
   }
 
+  /** Whether this learner does not ask to vote for now, because a voter with its heap would raise the memory alarm. */
+  get waitsForHeap(): boolean {
+    const { config, isHeapFull, replica } = this.#options
+    return config.voter && replica.member === 'learner' && isHeapFull()
+  }
+
   /** Call at the start, and then about once a second. */
   check(): void {
     const { addresses, clock, onFatal, onRemoved, replica } = this.#options
@@ -73,7 +81,7 @@ export class OwnMembership {
     if (this.#isRemoved) onRemoved()
     if (!this.#hasRequest()) {
       this.#reset()
-      addresses.forgetHint()
+      addresses.forgetHints()
     } else if (clock.now() >= this.#nextMs) {
       this.#asking = this.#ask()
         .catch(onFatal)
@@ -110,6 +118,7 @@ export class OwnMembership {
 
   get #call(): 'voter' | 'learner' | 'address' {
     const { join, voter } = this.#options.config
+    if (this.waitsForHeap) return 'learner'
     return voter ? 'voter' : join.length > 0 ? 'learner' : 'address'
   }
 
@@ -174,7 +183,11 @@ export class OwnMembership {
         continue
       }
       const { isDone, leader: named, refusal } = result.answer
-      if (named !== undefined && named.id !== config.id) addresses.hint(named)
+      const { clusterId, node: id, url: advertised } = result.peer
+      // A node that knows no leader may need this one to elect a leader.
+      if (advertised !== undefined && clusterId !== undefined && clusterId === self().clusterId)
+        addresses.hint(id, advertised)
+      if (named !== undefined) addresses.hint(named.id, named.url)
       if (isDone || refusal !== undefined) return result.answer
       problems.push(`${url}: ${named === undefined ? 'it knows no leader' : `its leader is ${named.id}`}`)
       if (named !== undefined) urls.unshift(...urlsOf([named.id]), addresses.toDial(named.url))

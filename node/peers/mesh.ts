@@ -368,7 +368,10 @@ export class Mesh implements Transport {
     if (this.#isStopped) return connection.close()
     const peer = this.#peers.get(connection.peer.node) ?? this.#addUnlisted(connection.peer)
     if (peer === undefined) {
-      this.#options.logger.warn('refused a peer that is not a member', { peer: connection.peer.node })
+      // A node that joins dials before the leader has added it. If it is not added, its own log says why.
+      const { clusterId, node, url } = connection.peer
+      const mayJoin = clusterId === undefined && url !== undefined && this.#node.addresses.trusts(url)
+      this.#options.logger[mayJoin ? 'debug' : 'warn']('refused a peer that is not a member', { peer: node })
       connection.close()
       return
     }

@@ -24,8 +24,12 @@ export interface MeshNode {
   readonly space: SpaceInbox
   readonly replacer: MemberRegister
   readonly dataLossGuard: BootWitness
-  /** Returns the address of a node that has dialed in and is no known member, or undefined if it must be refused. */
-  readonly addresses: { ofUnlisted(peer: PeerIdentity): string | undefined }
+  readonly addresses: {
+    /** Returns the address of a node that has dialed in and is no known member, or undefined if it must be refused. */
+    ofUnlisted(peer: PeerIdentity): string | undefined
+    /** Whether a node at this address may join by itself. */
+    trusts(url: string): boolean
+  }
   readonly admission: { answer(caller: PeerIdentity, call: MemberCall): Promise<CallAnswer> }
 }
 

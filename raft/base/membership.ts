@@ -15,6 +15,8 @@ export interface Member {
   readonly incarnation: Incarnation
   /** The address at which the other members reach this one. Raft only stores it. */
   readonly url?: string | undefined
+  /** Addresses that a member with this id has left, oldest first. Absent if there are none. */
+  readonly formerUrls?: readonly string[]
   /** On a learner that has joined by itself: the role that it has asked for. Raft only stores it. */
   readonly joinsAs?: 'learner' | 'voter'
 }
@@ -72,7 +74,8 @@ const JOINS_AS = [undefined, 'learner', 'voter'] as const
 /**
  * Format u8; machine version u16, from format 2 on; cluster id; then the lists of voters, outgoing voters and learners,
  * and in format 3 that of removed members. A list is a u16 count followed by id and incarnation of each member, and in
- * format 3 by its URL, which may be empty, and `joinsAs` as a u8. A string is a u16 length followed by UTF-8.
+ * format 3 by its URL, which may be empty, `joinsAs` as a u8, and its former URLs after their count as a u8. A string is
+ * a u16 length followed by UTF-8.
  */
 export function encodeMembership(membership: Membership): Uint8Array {
   const { machineVersion, removed = [] } = membership
@@ -89,12 +92,13 @@ export function encodeMembership(membership: Membership): Uint8Array {
   putString(bytes, membership.clusterId)
   for (const list of hasAddresses ? [...lists, removed] : lists) {
     putUint16(bytes, list.length)
-    for (const { id, incarnation, url = '', joinsAs } of list) {
+    for (const { id, incarnation, url = '', joinsAs, formerUrls = [] } of list) {
       putString(bytes, id)
       putString(bytes, incarnation)
       if (!hasAddresses) continue
       putString(bytes, url)
-      bytes.push(JOINS_AS.indexOf(joinsAs))
+      bytes.push(JOINS_AS.indexOf(joinsAs), formerUrls.length)
+      for (const former of formerUrls) putString(bytes, former)
     }
   }
   return Uint8Array.from(bytes)
@@ -168,11 +172,12 @@ class Reader {
     return members
   }
 
-  #address(): Pick<Member, 'url' | 'joinsAs'> {
+  #address(): Omit<Member, 'id' | 'incarnation'> {
     const [url, code] = [this.text(), this.uint8()]
     invariant(code < JOINS_AS.length, () => `membership: the role ${code} is unknown`)
     const joinsAs = JOINS_AS[code]
-    return { ...(url !== '' && { url }), ...(joinsAs && { joinsAs }) }
+    const formerUrls = Array.from({ length: this.uint8() }, () => this.text())
+    return { ...(url !== '' && { url }), ...(joinsAs && { joinsAs }), ...(formerUrls.length > 0 && { formerUrls }) }
   }
 
   end(): void {

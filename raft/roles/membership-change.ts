@@ -78,6 +78,9 @@ const REMOVED_PEERS_MAX = 16
 /** How many removed members a membership remembers. */
 const REMOVED_MEMBERS_MAX = 32
 
+/** How many former addresses of a member are remembered: the first one, and the latest ones. */
+const FORMER_URLS_MAX = 4
+
 /**
  * Begins a membership change and returns the index of its first entry, or why it is rejected. The change is permanent
  * once that entry is committed. If the voters change, the leader later appends a second entry that drops the old
@@ -114,18 +117,29 @@ function nextMembership(state: RaftState, current: Membership, change: Membershi
 function withLearner(current: Membership, member: Member): Membership | ChangeRejection {
   if (isAmong(allMembers(current), member)) return 'alreadyMember'
   const isOther = ({ id }: Member) => id !== member.id
-  const previous = allMembers(current).findLast(({ id }) => id === member.id)
+  const previous = [...(current.removed ?? []), ...allMembers(current)].findLast(({ id }) => id === member.id)
   return {
     ...current,
-    learners: [...current.learners.filter(isOther), { ...previous, ...member }],
+    learners: [...current.learners.filter(isOther), previous === undefined ? member : changed(previous, member)],
     removed: current.removed?.filter((each) => !isSameMember(each, member)) ?? [],
   }
 }
 
 function withUpdated(current: Membership, members: readonly Member[]): Membership | ChangeRejection {
   if (!members.every((member) => isAmong(allMembers(current), member))) return 'unknownMember'
-  const updated = (member: Member) => ({ ...member, ...members.find((each) => isSameMember(each, member)) })
+  const updated = (member: Member) =>
+    changed(
+      member,
+      members.find((each) => isSameMember(each, member)),
+    )
   return { ...current, voters: current.voters.map(updated).map(asVoter), learners: current.learners.map(updated) }
+}
+
+function changed(member: Member, changes: Partial<Member> | undefined): Member {
+  const next = { ...member, ...changes }
+  if (member.url === undefined || member.url === next.url) return next
+  const urls = [...new Set([...(member.formerUrls ?? []), member.url])]
+  return { ...next, formerUrls: urls.toSpliced(1, urls.length - FORMER_URLS_MAX) }
 }
 
 function asVoter({ joinsAs: _, ...voter }: Member): Member {
@@ -176,7 +190,7 @@ function without(current: Membership, id: NodeId): Membership | ChangeRejection 
   if (!isVoterGone && learners.length === current.learners.length) return 'unknownMember'
   // A member without an address is not remembered, since that would need a format that older releases cannot read.
   const gone = allMembers(current).filter((member) => member.id === id && member.url !== undefined)
-  const removed = [...(current.removed ?? []), ...gone.map(({ incarnation }) => ({ id, incarnation }))]
+  const removed = [...(current.removed ?? []), ...gone.map((member) => asVoter(changed(member, { url: undefined })))]
   const votersOutgoing = isVoterGone ? current.voters : []
   return { ...current, voters, votersOutgoing, learners, removed: removed.slice(-REMOVED_MEMBERS_MAX) }
 }

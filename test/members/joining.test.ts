@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest'
 import { PROMOTE_AFTER_MS, VANISHED_AFTER_MS } from '../../node/members/joined-learners.ts'
 import { allMembers } from '../../raft/index.ts'
+import { TestHeap } from '../memory/test-heap.ts'
 import { Cluster, type ClusterSetup } from '../streams/support/cluster.ts'
-import type { SimulatedNode } from '../system/node.ts'
+import { PROXY_ADDRESS, type SimulatedNode } from '../system/node.ts'
 
 class Scene {
   readonly cluster: Cluster
@@ -50,6 +51,26 @@ class Scene {
 
   leave(node: SimulatedNode): Promise<void> {
     return this.cluster.run(node.core!.membershipService.own.leave())
+  }
+
+  /** Restarts the node at another address. */
+  async move(node: SimulatedNode, options: SimulatedNode['membership'], address = '127.0.0.2'): Promise<void> {
+    await this.stop(node)
+    node.address = address
+    node.membership = { ...options, advertise: node.url }
+    node.start()
+  }
+
+  /** Waits until each running node dials all others at their addresses, and has no problem. */
+  async expectLinks(): Promise<void> {
+    const { nodes } = this.cluster
+    await this.cluster.until(() => this.cluster.areCaughtUp())
+    await this.cluster.pass(2_500)
+    for (const { id: own, core } of nodes) {
+      const rows = core!.report.status().members.map(({ id, url }) => [id, url, core!.mesh.identities(id).length])
+      expect(rows.sort()).toEqual(nodes.map(({ id, url }) => [id, url, id === own ? 0 : 2]))
+      expect(core!.report.ready()).toEqual({ ok: true })
+    }
   }
 
   /** Restarts the founders without their option `cluster`, so that only the log has the addresses. */
@@ -107,6 +128,30 @@ describe('a node with join', () => {
       await scene.stop(node)
       node.start()
     }
+    await cluster.until(() => scene.roles.n4 === 'voter')
+  })
+
+  it('makes no member warn', async () => {
+    const warnings: string[] = []
+    const scene = await Scene.start({ prepare: (node) => Object.assign(node, { warnings }) })
+    warnings.length = 0
+    scene.startJoiner(true)
+    await scene.cluster.until(() => scene.roles.n4 === 'voter')
+    expect(warnings).toEqual([])
+  })
+
+  it.each([0.5, 0.7])('stays a learner while %d of its heap is full, which would raise the alarm', async (share) => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    const [node, heap] = [cluster.addNode(), new TestHeap()]
+    Object.assign(node, { heap, membership: { join: [cluster.leader.url], voter: true } })
+    node.start()
+    await cluster.until(() => node.core?.replica.ready === true)
+    node.run(() => heap.grow(share, { isFull: true }))
+    await cluster.pass(2 * PROMOTE_AFTER_MS)
+    expect(scene.roles.n4).toBe('learner')
+    expect(node.core!.report.ready().warnings).toContainEqual(expect.stringContaining('stays a learner'))
+    node.run(() => heap.grow(0, { isFull: true }))
     await cluster.until(() => scene.roles.n4 === 'voter')
   })
 
@@ -209,6 +254,58 @@ describe('an address', () => {
     }
     for (const node of cluster.nodes) await scene.stop(node)
     await cluster.restart()
+  })
+
+  it.each([3, 5])('changes while %i voters have no leader without the member that moves', async (nodes) => {
+    const scene = await Scene.start({ nodes })
+    const { cluster } = scene
+    const [named, node, ...others] = cluster.nodes as [SimulatedNode, SimulatedNode, ...SimulatedNode[]]
+    const down = others.splice(0, (nodes - 1) / 2)
+    // The named node lags, so that it cannot win the election.
+    await scene.stop(named)
+    await cluster.append(1)
+    for (const each of [node, ...down, ...others]) each.crash()
+    await scene.move(node, { join: [named.url] })
+    await cluster.restart([named, node, ...others])
+    await cluster.until(() => scene.urlOf(node) === node.url)
+    expect(down.map((each) => scene.urlOf(each))).toEqual(down.map(({ url }) => url))
+    expect(node.core!.mesh.peerIds).toHaveLength(nodes - 1)
+  })
+
+  it('that a member has left no longer counts in the option cluster, also after restarts', async () => {
+    const scene = await Scene.start()
+    const { cluster } = scene
+    const founding = Object.fromEntries(cluster.nodes.map(({ id, url }) => [id, url]))
+    // The last node moves more often than the cluster remembers.
+    for (const [i, index] of [1, 2, 2, 2, 2, 2].entries()) {
+      await scene.move(cluster.nodes[index]!, { cluster: founding }, `127.0.0.${2 + i}`)
+      await scene.expectLinks()
+    }
+    await cluster.checkpoint()
+    for (const node of cluster.nodes) await scene.stop(node)
+    await cluster.restart(cluster.nodes.slice(1))
+  })
+
+  it('of a founder that has left and joined again elsewhere replaces its entry in the option cluster', async () => {
+    const scene = await Scene.start()
+    const node = scene.cluster.followers[0]!
+    await scene.leave(node)
+    await scene.stop(node)
+    node.wipe()
+    await scene.move(node, { join: [scene.cluster.leader.url], voter: true })
+    await scene.expectLinks()
+  })
+
+  it('in the option cluster that leads to a member by another route stays in use', async () => {
+    const cluster = new Cluster({})
+    const routes = Object.fromEntries(cluster.nodes.map(({ id, url }) => [id, url.replace('127.0.0.1', PROXY_ADDRESS)]))
+    for (const node of cluster.nodes) node.membership = { cluster: { ...routes, [node.id]: node.url } }
+    await cluster.restart()
+    await cluster.until(() => cluster.nodes.every((node) => new Scene(cluster).urlOf(node) === node.url))
+    await cluster.pass(2_000)
+    for (const { core } of cluster.nodes) {
+      for (const id of core!.mesh.peerIds) expect(core!.mesh.urlOf(id)).toBe(routes[id])
+    }
   })
 
   it('in the option cluster overrides the stored one, so that all members can move at once', async () => {
@@ -341,6 +438,46 @@ describe('leave', () => {
     for (const node of [down!, ...others]) await scene.leave(node)
     await expect(scene.leave(cluster.leader)).rejects.toThrow('the only voter')
   })
+})
+
+describe('a command that changes the voters', () => {
+  it('removes no voter if another one, which the rest needs, has only just gone silent', async () => {
+    const scene = await Scene.start()
+    const [silent, node] = scene.cluster.followers as [SimulatedNode, SimulatedNode]
+    silent.crash(true)
+    const removal = scene.cluster.operate({ what: 'remove', id: node.id, timeoutMs: 10_000 })
+    await expect(removal).rejects.toMatchObject({ code: 'Precondition' })
+    await scene.cluster.append(1)
+    expect(scene.roles).toEqual(founders)
+  })
+
+  it('promotes no learner that has only just gone silent', async () => {
+    const scene = await Scene.start({ nodes: 1 })
+    await scene.cluster.allowGrowth()
+    const learner = await scene.join('learner')
+    learner.crash(true)
+    const promotion = scene.cluster.operate({ what: 'promote', id: learner.id, timeoutMs: 3_000 })
+    await expect(promotion).rejects.toMatchObject({ code: 'Timeout' })
+    await scene.cluster.append(1)
+  })
+})
+
+it.each(['running', 'restarted', 'down'])('A node that is removed while %s tells its clients so', async (state) => {
+  const scene = await Scene.start()
+  const { cluster } = scene
+  const node = cluster.followers[0]!
+  const client = await cluster.connect([node])
+  if (state === 'down') node.crash()
+  await cluster.operate({ what: 'remove', id: node.id, timeoutMs: 10_000 })
+  await cluster.pass(5_000)
+  if (state === 'restarted') await scene.stop(node)
+  node.start()
+  await cluster.pass(15_000)
+  const sent = client.stream('s').append('t', 'x', { timeoutMs: 2_000 })
+  await expect(cluster.run(sent)).rejects.toThrow('was removed from the cluster')
+  expect(node.core!.report.metrics().raft[0]!.spareVoters).toBeUndefined()
+  await cluster.operate({ what: 'add', id: node.id, url: node.url, promote: true, timeoutMs: 10_000 })
+  await cluster.run(client.stream('s').append('t', 'x'))
 })
 
 it('A learner that was removed before it applied anything does not join again', async () => {

@@ -29,7 +29,7 @@ class Leader {
     clock: this.clock,
     own: 'n1',
     isSoleFounder: false,
-    addresses: { toStore: (id) => (id <= 'n5' ? `ws://${id}:1` : undefined), toDial: (url) => url },
+    addresses: { toShare: (id) => (id <= 'n5' ? `ws://${id}:1` : undefined), toDial: (url) => url },
     identify: async () => 'it does not answer',
     hasRoomForId: () => true,
     driver: {
@@ -47,6 +47,7 @@ class Leader {
             lagEntries: 77,
             mode: 'probe',
             isReplicating: false,
+            activeTick: 0,
             doubt: 0,
           },
         ],

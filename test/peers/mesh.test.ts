@@ -62,7 +62,7 @@ class Station {
         replacementNotice: () => undefined,
         onReplaced: quiet,
       },
-      addresses: { ofUnlisted: () => undefined },
+      addresses: { ofUnlisted: () => undefined, trusts: () => false },
       admission: { answer: async () => ({}) },
       dataLossGuard: {
         knownBootOf: () => 7,

@@ -47,13 +47,13 @@ describe('the bytes of a membership', () => {
 
   test('have format 3 only with addresses or removed members, since the previous release cannot read it', () => {
     const plain = { ...of('a'), machineVersion: 10 }
-    const learners = [{ id: 'b', incarnation: 'i', url: 'u', joinsAs: 'voter' } as const]
+    const learners = [{ id: 'b', incarnation: 'i', url: 'u', joinsAs: 'voter', formerUrls: ['v'] } as const]
     const value = { ...plain, learners, removed: [{ id: 'c', incarnation: 'j' }] }
     const lists = [
-      '0100' + '010061' + '0300612e31' + '000000',
+      '0100' + '010061' + '0300612e31' + '00000000',
       '0000',
-      '0100010062010069' + '01007502',
-      '010001006301006a000000',
+      '0100010062010069' + '01007502' + '01010076',
+      '010001006301006a00000000',
     ]
     expect(encodeMembership(plain)[0]).toBe(2)
     expect(Buffer.from(encodeMembership(value)).toString('hex')).toBe(`030a00010063${lists.join('')}`)

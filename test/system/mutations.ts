@@ -207,7 +207,7 @@ const joins: readonly Mutation[] = [
   mutate(
     'let a voter leave while another one is down',
     'a node that leaves puts no quorum at risk',
-    ['node/members/admission.ts', '() => this.#requireQuorumWithout(member, answered)', '() => {}'],
+    ['node/members/admission.ts', '() => this.#requireQuorumWithout(member)', '() => {}'],
     under({ leaveOne: [1_500, 0], stopOne: [1_500, 0] }),
     ['test/system/swarm.ts', 'random.pick([3, 3, 3, 5])', '5'],
     [

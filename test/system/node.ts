@@ -61,10 +61,12 @@ const LONG_UNITS = 5_500_000
 /** A node's port is this plus its position among the ids. So a URL names the machine, whatever its address is. */
 const FIRST_PORT = 7101
 const FIRST_ADDRESS = '127.0.0.1'
+/** A dial to this address reaches a machine at its first address, as through a proxy. */
+export const PROXY_ADDRESS = '127.0.1.1'
 
 /** A dial to an address that the machine no longer has finds no listener. */
 function peerListener(address: string): string {
-  return address === FIRST_ADDRESS ? 'peer' : `peer@${address}`
+  return address === FIRST_ADDRESS || address === PROXY_ADDRESS ? 'peer' : `peer@${address}`
 }
 
 /** Counts of a node's storage operations other than log appends. */
@@ -105,6 +107,8 @@ export class SimulatedNode {
   membership: Pick<BaseNodeOptions, 'cluster' | 'join' | 'advertise' | 'voter'> | undefined
   /** While this is true, the machine is gone, and nothing starts the process. */
   isGone = false
+  /** Gets the messages that the node logs as warnings. */
+  warnings: string[] | undefined
   /** The heap that the next process measures. Default: it measures none. */
   heap: Heap | undefined
   /** Draws the time for which a long attempt of a Redis script blocks this node. Default: it takes no time. */
@@ -338,7 +342,8 @@ export class SimulatedNode {
   #configure(): NodeConfig {
     const { ids, swarm } = this.#world
     const { program, machineVersionMax } = this.#installation
-    const logger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
+    const warn = (message: string) => void this.warnings?.push(message)
+    const logger: Logger = { debug: () => {}, info: () => {}, warn, error: () => {} }
     const cluster = Object.fromEntries(ids.map((id, i) => [id, `ws://${FIRST_ADDRESS}:${FIRST_PORT + i}`]))
     return program.parseNodeOptions({
       id: this.id,

@@ -102,7 +102,7 @@ async function change(
   const members = await sendToLeader(`/cluster/${operation}`, body, options)
   if (operation === 'upgrade') await checkUpgraded(members, options)
   if (options.json) return printJson(members)
-  await printLine(`leader    ${members.leader ?? '-'}`)
+  await printLine(`leader    ${members.leader ?? '(being elected)'}`)
   await printLine(`voters    ${members.voters.join(' ') || '-'}`)
   await printLine(`learners  ${members.learners.join(' ') || '-'}`)
 }
