@@ -1,9 +1,11 @@
 /** The clients that consume: those that subscribe to a queue, those that poll it, and those with an exclusive queue. */
+
 import type { Client, Message } from '../../client/index.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Random } from '../support/random.ts'
 import { Actor, type ActorContext } from './actors.ts'
 import type { SimulatedClient } from './client.ts'
+import { DISTANT_TIME_FACTOR } from './distance.ts'
 import type { Work } from './swarm.ts'
 
 /**
@@ -97,7 +99,10 @@ export class Receiver extends QueueConsumer {
       if (messages.length > max)
         throw new Violation('a receive gets at most its maximum', `${messages.length} for ${max}`)
       let left = messages.length
-      if (left === 0) next()
+      // The run waits for a moment without a pending call, which distant receivers could fill between them.
+      if (left === 0 && isCalm && this.process.areNodesDistant)
+        this.after(DISTANT_TIME_FACTOR * 500, () => this.work(client))
+      else if (left === 0) next()
       const done = () => {
         if (--left === 0) next()
       }

@@ -11,7 +11,10 @@ import { installationsOf, presentProgram } from './programs.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 
 export interface NodeGroupSetup
-  extends Partial<Pick<Swarm, 'nodes' | 'checkpointBytes' | 'trailingLogBytesMax' | 'electionTimeoutMs'>> {
+  extends Partial<
+      Pick<Swarm, 'nodes' | 'checkpointBytes' | 'trailingLogBytesMax' | 'electionTimeoutMs' | 'vanishedAfterMs'>
+    >,
+    Pick<World, 'secret'> {
   /** The nodes stay at the previous machine version, until they are restarted with the release `present`. */
   readonly isHeldBack?: boolean
   readonly program?: Program
@@ -21,6 +24,7 @@ export class NodeGroup {
   readonly scheduler: Scheduler
   readonly nodes: SimulatedNode[] = []
   readonly network: Network
+  readonly members: MembershipWatch
   /** The errors of the nodes that no injected fault explains. */
   readonly failures: unknown[] = []
   protected readonly random: Random
@@ -30,14 +34,16 @@ export class NodeGroup {
   /** The nodes are not started yet. */
   constructor(scheduler: Scheduler, random: Random, trace: Trace, setup: NodeGroupSetup) {
     const { nodes = 3, checkpointBytes = 4_096, trailingLogBytesMax = 0, isHeldBack, program = presentProgram } = setup
-    const { electionTimeoutMs } = setup
+    const { electionTimeoutMs, secret, vanishedAfterMs } = setup
     const timeouts = { nodeGraceMs: 10_000, sessionLeaseMs: 600_000, detachGraceMs: 1_000, leaderlessCloseMs: 5_000 }
     const sizes = { checkpointBytes, trailingLogBytesMax, cacheBytesMax: 0 }
     this.scheduler = scheduler
     this.random = random
     this.network = new Network(scheduler, random.fork(), trace)
+    this.members = new MembershipWatch(this.network, () => {})
     this.#world = {
       ids: this.#ids,
+      secret,
       installations: installationsOf(program, program),
       swarm: {
         ...drawSwarm(new Random(1)),
@@ -45,13 +51,13 @@ export class NodeGroup {
         ...sizes,
         electionTimeoutMs,
         clockSkew: 0,
-        vanishedAfterMs: undefined,
+        vanishedAfterMs,
         upgrade: undefined,
       },
       scheduler,
       network: this.network,
       oracle: new Oracle(),
-      members: new MembershipWatch(this.network, () => {}),
+      members: this.members,
       trace,
       onMoment: () => {},
       onDiskFailure: () => {},

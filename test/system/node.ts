@@ -141,11 +141,6 @@ export class SimulatedNode {
     return this.#current !== undefined
   }
 
-  /** Whether the process was started with the option `cluster`. */
-  get hasOptionCluster(): boolean {
-    return Object.keys(this.#current?.config.cluster ?? {}).length > 0
-  }
-
   get isPaused(): boolean {
     return this.#current?.host.clock.paused === true
   }

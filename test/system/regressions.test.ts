@@ -41,6 +41,7 @@ replay('system', runSeed, [
   ['the run waited for scheduled messages while most clocks were an hour behind', 70_000_226],
   ['distant nodes had to bootstrap and to drain a backlog as fast as close ones', 163, 194],
   ['a node had to join a cluster that has logins and no secret', 63, 81, 135],
+  ['distant receivers polled so often that one of them always had a pending call', 27],
 ])
 
 replay('system:protocols', runProtocolSeed, [

@@ -27,7 +27,7 @@ import { Pending } from './pending.ts'
 import { type Installations, installations } from './programs.ts'
 import { noServiceCounts, type ServiceCounts } from './services/history.ts'
 import { type Services, servicesOf } from './services/services.ts'
-import { drawSwarm, type Swarm } from './swarm.ts'
+import { drawSwarm, type Swarm, withRareFaults } from './swarm.ts'
 import { type ActorClass, Workload } from './workload.ts'
 
 /** The events of a run, summed over many runs to measure coverage. */
@@ -72,6 +72,8 @@ const diskPollMs = 1_200
 const servedWithinMs = 10_000
 /** A message that reached a client with another pattern waits for up to 10 s, and may then reach that client again. */
 const backoffsOverWithinMs = 20_000
+/** The faults go on for at most this much longer while an upgrade is under way. */
+const raisedWithinMs = 12_000
 const traceLinesOfFailure = 80
 const checkEveryMs = 500
 
@@ -132,8 +134,9 @@ class Run {
     const random = new Random(seed)
     this.#seed = seed
     this.#random = random
-    const drawn = drawSwarm(random.fork())
-    this.#swarm = extension?.adjust?.(drawn) ?? drawn
+    const swarmRandom = random.fork()
+    const drawn = drawSwarm(swarmRandom)
+    this.#swarm = (extension?.adjust ?? withRareFaults)(drawn, swarmRandom)
     const swarm = this.#swarm
     if (print !== undefined) print(JSON.stringify(swarm))
     const scheduler = this.#scheduler
@@ -246,6 +249,7 @@ class Run {
     extension?.disturb({ network: this.#network, nodes: this.#nodes, shared: this.#shared, workload: this.#workload })
     const { elections } = this.#oracle
     await this.#advance(this.#swarm.faultMs)
+    if (extension === undefined) await this.#prolongUntilRaise()
     const isFaultFree = this.#swarm.faults.length === 0 && this.#swarm.upgrade === undefined
     if (isFaultFree && this.#oracle.elections > elections) {
       throw new Violation('no election happens without need', this.#describe())
@@ -269,6 +273,14 @@ class Run {
     const { trial } = this.#features
     if (trial !== undefined) await runTrial(trial, context)
     await runFinalCheck(this.#swarm.finalCheck, context)
+  }
+
+  /** An upgrade often outlasts the fault phase, and its raise would then meet no fault. */
+  async #prolongUntilRaise(): Promise<void> {
+    const { heldMs = Number.POSITIVE_INFINITY } = this.#swarm.upgrade ?? {}
+    if (heldMs === Number.POSITIVE_INFINITY) return
+    const endMs = this.#scheduler.now() + raisedWithinMs
+    await this.#advance(raisedWithinMs, () => this.#shared.isUpgraded() || this.#scheduler.now() >= endMs)
   }
 
   /** Waits until all pending work is done, and checks the ledger again. */

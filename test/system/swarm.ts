@@ -154,6 +154,8 @@ export const topics = ['a.x', 'a.y', 'b.x', 'c'] as const
 const upgradeChance = 0.4
 /** The fraction of the other runs that has each kind of member fault. */
 const memberFaultChance = 0.25
+/** The fraction of the runs without member faults that get further damage. */
+const damageChance = 0.3
 
 /** The parameters that each final check needs. Without them it would take long, or prove nothing. */
 const finalCheckSettings: Readonly<
@@ -185,6 +187,22 @@ export function drawSwarm(random: Random): Swarm {
   const criticalFaults = { ...swarm.criticalFaults, raised: upgrade === undefined ? 0 : random.pick([0, 0.5, 1]) }
   const members = upgrade === undefined && swarm.faults.length > 0 && drawMemberFaults(random, swarm)
   return { ...swarm, ...finalCheckSettings[swarm.finalCheck]({ ...swarm, work }), upgrade, criticalFaults, ...members }
+}
+
+/**
+ * Adds faults that are rare otherwise. The fault budget refuses most damage that is drawn beside other faults, and all of it
+ * while a member changes. And a leader raises the machine version only while it reaches all members.
+ */
+export function withRareFaults(swarm: Swarm, random: Random): Swarm {
+  const { faults } = swarm
+  const hasMemberFault = faults.some(({ kind }) => memberFaultKinds.some((each) => each === kind))
+  if (faults.length === 0 || hasMemberFault) return swarm
+  const kinds = random.chance(damageChance) ? [random.pick(['damageOne', 'damageOne', 'corruptLive'] as const)] : []
+  return {
+    ...swarm,
+    faults: [...faults, ...kinds.map((kind) => ({ kind, everyMs: 2_000, lastsMs: 0 }))],
+    criticalFaults: { ...swarm.criticalFaults, raised: random.pick([0.5, 1, 1]) },
+  }
 }
 
 function drawMemberFaults(

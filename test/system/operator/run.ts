@@ -4,6 +4,7 @@
  * audit follows each procedure.
  */
 import { failureOf, type RunOptions, type RunResult } from '../../simulation/result.ts'
+import { Random } from '../../support/random.ts'
 import { drawDistance, SERVES_AT_A_DISTANCE, writeAndRead } from '../distance.ts'
 import { simulatePlatform } from '../protocols/platform.ts'
 import { withAdapters } from '../protocols/programs.ts'
@@ -32,6 +33,7 @@ import {
   resetNeedlessly,
   setUpLinks,
 } from './linking.ts'
+import { changeMember } from './members.ts'
 import { publish, startTraffic } from './publishers.ts'
 import { readAtOnce, readDuringOutages } from './readers.ts'
 import { SUCCEEDS } from './simulation.ts'
@@ -68,8 +70,11 @@ const withLinks: readonly Procedure[] = [
   loseProduction,
 ]
 const PROCEDURES = 4
+/** The chance that a member changes before a procedure. */
+const MEMBER_CHANCE = 0.25
 
-async function operate(world: World): Promise<void> {
+/** `memberRandom` is a separate generator, so that a run without a change of members has no draws for one. */
+async function operate(world: World, memberRandom: Random): Promise<void> {
   const { random, settings, stores } = world
   const { nodes, deleteAfterMs, faultEveryMs, hasLinks } = settings
   const isHeldBack = random.chance(0.15)
@@ -87,6 +92,12 @@ async function operate(world: World): Promise<void> {
   if (faultEveryMs !== undefined) world.spawn(injectFaults(world, faultEveryMs))
   await auditAll(world)
   for (const own of plan) {
+    if (memberRandom.chance(MEMBER_CHANCE)) {
+      world.random = memberRandom.fork()
+      startTraffic(world)
+      await changeMember(world)
+      await auditAll(world)
+    }
     world.random = own
     const drawn = own.pick(hasLinks && own.chance(0.75) ? withLinks : withBucket)
     const hasLoss = world.production.ledgers.get(ORDERS)!.accepted.length > 0
@@ -135,7 +146,7 @@ export async function runOperatorSeed(seed: number, { print }: RunOptions = {}):
     for (const { nodes } of world.sites) for (const node of nodes) node.observe()
   }
   const failure = await world
-    .run(() => operate(world), observe)
+    .run(() => operate(world, new Random(seed).fork().fork().fork()), observe)
     .then(
       () => undefined,
       (error: unknown) => failureOf(error, world.trace, 40),

@@ -86,7 +86,8 @@ export class World extends Simulation {
   #sites = 0
 
   addSite(role: string, setup: NodeGroupSetup): Site {
-    const options = { program: this.program, checkpointBytes: 16 * this.settings.messageBytes, ...setup }
+    const joins = { secret: 'the-secret-of-a-simulated-cluster', vanishedAfterMs: 3_000 }
+    const options = { program: this.program, checkpointBytes: 16 * this.settings.messageBytes, ...joins, ...setup }
     const site = new Site(`${role}${++this.#sites}`, this, this.stores, options)
     site.localBytes = this.random.pick([0, 0, 3, 1_000]) * this.settings.segmentBytes
     site.configure('real')

@@ -1,0 +1,36 @@
+/** The procedures in which a member of production leaves and joins again, or changes its address. */
+import { MemberChanges } from '../member-changes.ts'
+import { SUCCEEDS } from './simulation.ts'
+import type { World } from './world.ts'
+
+/** No fault begins after this time, since a learner is promoted only after ten seconds without one. */
+const FAULTS_MS = 15_000
+
+export async function changeMember(world: World): Promise<void> {
+  const { counts, production, random, scheduler, trace } = world
+  const { failures, members, nodes } = production
+  if (nodes.length === 1) return
+  const onFailure = (error: unknown) => void failures.push(error)
+  const changes = new MemberChanges({
+    nodes,
+    scheduler,
+    random,
+    trace,
+    members,
+    counts,
+    stopAndRestart: (node) => void node.stop().then(() => node.start(), onFailure),
+    vanishes: () => random.chance(0.6),
+    isHealthy: (node) => production.areCaughtUp([node]),
+    onFailure,
+  })
+  await production.caughtUp()
+  await world.until(SUCCEEDS, () => !changes.areKnown && 'the members do not know all addresses')
+  const [node, calmAtMs] = [random.pick(nodes), world.now + FAULTS_MS]
+  let isDone = false
+  const change = random.chance(0.6) ? changes.leaveAndJoin(node) : changes.move(node)
+  change.then(() => (isDone = true), onFailure)
+  await world.until(SUCCEEDS, () => {
+    world.isCalm = !isDone && world.now > calmAtMs
+    return !isDone && `${node.id} does not become a voter at its address`
+  })
+}
