@@ -57,6 +57,8 @@ type Upgrades = number | readonly Upgrade[]
 /** A frame of a log, and the machine version that applied it. */
 export interface SentFrame {
   readonly frame: TestFrame
+  /** The index of its entry. */
+  readonly index: number
   readonly version: number
   /** It was new, and no part of it was rejected. */
   readonly isAccepted: boolean
@@ -222,7 +224,7 @@ function send(model: Model, frame: TestFrame): SentFrame {
     .flatMap(({ partitions }) => partitions.flatMap(({ messages }) => messages))
     .filter(({ index, position }) => index === model.index && position >>> 20 === model.frame)
     .map(({ position }) => position % 2 ** 20)
-  return { frame, version: model.machineVersion, isAccepted, streamed }
+  return { frame, index: model.index, version: model.machineVersion, isAccepted, streamed }
 }
 
 function isRejection(effect: Effect): boolean {
