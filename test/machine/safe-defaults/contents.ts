@@ -27,7 +27,6 @@ export function idsOf({ index, position, count }: Pick<MessageRange, 'index' | '
   return Array.from({ length: count }, (_, i) => `${index}:${position + i}`)
 }
 
-/** Stream groups are left out, since their messages stay in the stream. */
 export function contentsOf(state: State) {
   const { streamDeadLetters: waiting, queues, streams, sessions, totals, timeMs } = state
   const forStreams = waiting.streamIds.flatMap((id) => [...waiting.of(id)!.messages.snapshot()!.rows()])
@@ -36,6 +35,8 @@ export function contentsOf(state: State) {
     totals: { ...totals },
     sessions: new Map([...sessions].map(([id, { protocol, lastSequence }]) => [id, { protocol, lastSequence }])),
     queues: [...queues.values()].filter(({ group }) => group === undefined).map((each) => queueContents(state, each)),
+    /** The messages of a stream's group stay in the stream. But a dead letter may be moved back to its group. */
+    groups: [...queues.values()].filter(({ group }) => group !== undefined).map((each) => queueContents(state, each)),
     streams: [...streams.values()].map((each) => streamContents(state, each)),
     /** The dead letters that wait to be copied into a stream. */
     forStreams: forStreams.flatMap(({ range }) => idsOf(range)),

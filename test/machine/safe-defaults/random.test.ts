@@ -119,7 +119,10 @@ function clientsOf(world: CheckedWorld, random: Chooser, commands: readonly Cont
     lists: ['a', 'b.c', 'e', 'f', 'meshmq.dead-letters', 'l'],
     streams: [...STREAMS, 't'],
   }
-  const redis = new RandomRedisClient(random, machine, names)
+  // The client knows the ids only of entries that it has seen sealed.
+  const isUnsealed = (name: string) =>
+    machine.inspect(({ streams }) => (streams.get(name)?.partitions[0]?.segments.length ?? 0) === 0)
+  const redis = new RandomRedisClient(random, machine, { ...names, streams: names.streams.filter(isUnsealed) })
   world.learners.push((effects) => redis.learn(effects))
   const producer = new ProducerClient(random, machine, open('kafka').session, STREAMS, true)
   const consumers = new Consumers(random, () => machine, STREAMS)

@@ -110,11 +110,14 @@ class EntryCheck {
     const isGone = old !== undefined && now === undefined
     if (isGone && old.isTemporary) return
     const confirmed = this.#all('queued', name).flatMap(({ ids }) => ids.map((id): Held => ({ id, hasTtl: true })))
-    const left = (now?.messages ?? []).map(({ id }) => id)
-    const isLeft = ({ id }: Held) => left.includes(id) && left.splice(left.indexOf(id), 1).length > 0
-    const lost = [...(old?.messages ?? []), ...confirmed].filter(
-      (each) => !isLeft(each) && !this.#mayLeave(each, name, old, now),
-    )
+    const missingOf = (wanted: readonly Held[]) => {
+      const left = (now?.messages ?? []).map(({ id }) => id)
+      return wanted.filter(({ id }) => !left.includes(id) || left.splice(left.indexOf(id), 1).length === 0)
+    }
+    // A dead-letter queue may hold several copies of a message, of which only some may leave.
+    const all = [...(old?.messages ?? []), ...confirmed]
+    const fewer = new Set(missingOf(all).map(({ id }) => id))
+    const lost = missingOf(all.filter((each) => fewer.has(each.id) && !this.#mayLeave(each, name, old, now)))
     // A list that Redis has created goes when it is empty, and so does a queue of delayed messages.
     const mustStay = isGone && !old.isTransient && !isDelayQueue(name)
     const rule = lost.some((each) => confirmed.includes(each)) ? STORED : CHOSEN
@@ -129,8 +132,10 @@ class EntryCheck {
   ): boolean {
     const [before, after] = [this.#before, this.#after]
     const copiesIn = (queue: QueueContents | undefined) => queue?.messages.filter((each) => each.id === id).length ?? 0
-    const formerly = (queue: QueueContents) => before.queues.find((each) => each.id === queue.id)
-    const hasMoved = after.queues.some((each) => each !== versions[1] && copiesIn(each) > copiesIn(formerly(each)))
+    const formerly = (queue: QueueContents) => [...before.queues, ...before.groups].find((each) => each.id === queue.id)
+    const hasMoved = [...after.queues, ...after.groups].some(
+      (each) => each !== versions[1] && copiesIn(each) > copiesIn(formerly(each)),
+    )
     if (hasMoved || after.forStreams.includes(id) || (consumer !== undefined && job?.isCancelled)) return true
     // Removing a parent cancels its descendants. The parent's own removal is checked like any other.
     for (let parent = job?.parent; parent !== undefined; parent = parent.parent)
@@ -140,9 +145,12 @@ class EntryCheck {
     // These wait to be routed, which the model asserts.
     if (isPending && (isDelayQueue(name) || name === DEAD_LETTERS)) return true
     const passed = [...versions, ...after.queues.filter((each) => each.published > (formerly(each)?.published ?? 0))]
+    const failsWithChild = job !== undefined && name !== DEAD_LETTERS
     const mayDie = (queue: QueueContents | undefined) =>
-      queue?.mayDropDeadLetters && (queue.hasLimit || hasTtl || consumer !== undefined)
-    return after.totals.died > before.totals.died && passed.some(mayDie)
+      queue?.mayDropDeadLetters && (queue.hasLimit || hasTtl || consumer !== undefined || failsWithChild)
+    const hasExpired = (queue: QueueContents) => (formerly(queue)?.keyExpiresMs ?? Infinity) <= after.timeMs
+    const receivers = passed.slice(versions.length) as QueueContents[]
+    return after.totals.died > before.totals.died && (passed.some(mayDie) || receivers.some(hasExpired))
   }
 
   *#ofStream(name: string, old: StreamContents | undefined, now: StreamContents | undefined): Iterable<string> {

@@ -34,7 +34,10 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
   expectFields(machine.streams.info(name)!.partitions[0]!, { count: values.length, bytes })
   const store = machine.streams.storeOf(name)!
   expectEqual(store.keys('', 0), { keys: values.map(([key]) => key) })
-  for (const [key, value] of values) expectFields(store.get(key)!, value)
+  for (const [key, value] of values) {
+    const row = store.get(key)!
+    expectFields({ ...row, expiresMs: machine.streams.expiryOf(row) }, value)
+  }
   const placeOf = (offset: number) => {
     const { index, position, isTombstone } = messages[offset]!
     return isTombstone ? [offset, 0, 0] : [offset, index, position]

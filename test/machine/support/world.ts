@@ -80,7 +80,7 @@ export class World {
     const { node = 'n1', bootId = 1, leaseMs = 60_000, detachGraceMs = 1000, user, isLocal, trusted } = options
     const times = { leaseMs, detachGraceMs }
     const nonce = ++this.#nonces
-    const [effect] = this.node({
+    const effects = this.node({
       type: 'openSession',
       nonce,
       connection: 1,
@@ -93,7 +93,8 @@ export class World {
       ...(trusted && { trusted }),
       ...(options.protocol && { protocol: options.protocol }),
     })
-    if (effect?.type !== 'attached') throw new Error('the session was not opened')
+    const effect = effects.find(({ type }) => type === 'attached')
+    if (effect?.type !== 'attached') throw new Error(`the session was not opened: ${JSON.stringify(effects)}`)
     return new Client(this, effect)
   }
 
