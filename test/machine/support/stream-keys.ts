@@ -36,7 +36,7 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
   expectEqual(store.keys('', 0), { keys: values.map(([key]) => key) })
   for (const [key, value] of values) {
     const row = store.get(key)!
-    expectFields({ ...row, expiresMs: machine.streams.expiryOf(row) }, value)
+    expectFields({ ...row, expiresMs: machine.inspect(({ downtime }) => downtime.expiryOf(row)) }, value)
   }
   const placeOf = (offset: number) => {
     const { index, position, isTombstone } = messages[offset]!
