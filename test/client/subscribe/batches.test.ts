@@ -50,7 +50,7 @@ it.each([Error, PermanentError])('only the message that causes a batch to throw 
     note(messages)
     if (messages.some(({ body }) => body === 1)) throw new Thrown('bad row')
   }
-  await queue.consume(handler, { batch: { max: 3 } })
+  await queue.consume(handler, { batch: { max: 3 }, retry: { initialMs: 0 } })
   await mesh.advance(10_000)
   expect([batches[0], batches.slice(1).sort()]).toEqual([
     [0, 1, 2],
