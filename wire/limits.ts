@@ -137,6 +137,8 @@ export const limits = {
   placeholderClaimsMax: 8,
   /** The size of a placeholder's value, with its escapes. A longer one counts as missing. */
   placeholderBytesMax: 200,
+  /** The longest delay and `dedupMs` of a principal with claims, in queues that it shares with others. */
+  sharedDelayMsMax: 5 * 60 * 1000,
   /** Of how many sessions the cluster remembers who has sent their jobs: for one principal with claims, and in all. */
   sendersPerPrincipalMax: 100,
   sendersMax: 200_000,

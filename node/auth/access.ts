@@ -30,7 +30,7 @@ import { deadlineOf, describeIdentity, type VerifiedIdentity } from './identity.
 import { InvalidToken, type Issuers } from './issuers.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
-import { principalFor } from './principal.ts'
+import { isDistinct, principalFor } from './principal.ts'
 import { RateQuotas } from './rate-quotas.ts'
 import { deriveVerifiers, type ScramHash, type ScramVerifier, unmatchableVerifier, verifierIn } from './scram.ts'
 
@@ -242,6 +242,11 @@ export class Access {
     if (names.length === 0) throw reject(`no user trusts this ${kind}`)
     const chosen = names.length === 1 ? matches[0] : matches.find(({ user }) => user === named)
     if (chosen !== undefined) {
+      const claims = this.#users.get(chosen.user)?.claims ?? []
+      if (!isDistinct(claims, identity)) {
+        const needed = [...new Set([claims.join(' and '), 'sub'])].join(' or ')
+        throw reject(`the user '${chosen.user}' needs the token's ${needed}, as a string or an integer below 2^53`)
+      }
       const principal = this.#principalFor(chosen.user, identity)
       return {
         name: chosen.user,

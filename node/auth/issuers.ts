@@ -130,7 +130,7 @@ export class Issuers {
     const claims = await claimsOf(token, keys, options.url, this.#wallNow())
     checkAudience(claims, options.audience)
     if (!Number.isFinite(claims.exp! * 1000)) throw new InvalidToken('"exp" is out of range')
-    const subject = typeof claims.sub === 'string' ? claims.sub : undefined
+    const subject = typeof claims.sub === 'string' || Number.isSafeInteger(claims.sub) ? `${claims.sub}` : undefined
     return { issuer: name, claims, subject, expiresAtMs: claims.exp! * 1000 }
   }
 }

@@ -89,6 +89,8 @@ export interface KeyspaceCommand {
   readonly arity: number
   /** Whether the command may write. Other commands can run on a replica. */
   readonly writes: boolean
+  /** Set if the reply also reflects keys that the user may not see. A principal with claims then needs `observe`. */
+  readonly countsAllKeys?: true
   /**
    * Where the keys are among a command's arguments: from index `first` to index `last`, at intervals of `step`. A
    * negative `last` counts from the end.

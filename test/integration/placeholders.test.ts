@@ -41,7 +41,7 @@ it('tells a customer and its responder the resolved names', async () => {
   const sub = encodeWord('ann@shop.example')
   expect(await client.whoami()).toEqual({
     user: 'customer',
-    placeholders: { user: 'customer', sub: 'ann@shop%2Eexample' },
+    placeholders: { user: 'customer', sub: 'ann@shop~2Eexample' },
     rights: { subscribe: [`inbox.${sub}.#`], publish: [`cart.${sub}.*`, 'feedback'], write: ['orders'] },
     denied: {},
   })
@@ -63,6 +63,7 @@ it('lets a customer follow only the jobs that it has sent, also in a later sessi
     for (const method of ['status', 'result', 'get', 'flowOf'] as const)
       await expect(orders(bob)[method](id), method).rejects.toMatchObject(forbidden)
     await expect(orders(bob).watch(id).next()).rejects.toMatchObject(forbidden)
+    await expect(orders(bob).status(id)).rejects.toThrow('only the jobs that it has sent')
     expect((await orders(bob).watch({ dedupId: 'first' }).next()).value).toEqual({ state: 'unknown' })
     expect(await orders(bob).status({ dedupId: 'first' })).toEqual({ state: 'unknown' })
   }
@@ -95,7 +96,7 @@ it('keeps the dedup ids of customers apart', async () => {
   await orders(root).bind('feedback')
   for (const client of [ann, bob, ann, bob]) {
     await orders(client).send(1, { dedupId: 'plain' })
-    await orders(client).send(1, { dedupId: 'later', debounce: true, delayMs: HOUR_MS })
+    await orders(client).send(1, { dedupId: 'later', debounce: true, delayMs: 300_000 })
     await client.transaction((tx) => void tx.publish('feedback', 1, { dedupId: 'atomic' }))
   }
   expect(await orders(root).stats({ consistent: true })).toMatchObject({ ready: 4, delayed: 2 })
@@ -121,7 +122,77 @@ it('keeps those apart who lack the claim', async () => {
   await root.admin.setUser('customer', { rights: { subscribe: ['inbox.{{org}}.#'], publish: [] } })
   const [ann, bob] = [await logIn('ann'), await logIn('bob', { org: ['a'] })]
   expect((await bob.whoami()).rights).toEqual({ write: ['orders'] })
+  await expect(bob.subscribe('inbox.a.x', () => {})).rejects.toThrow('missing:org')
   await expect(orders(bob).status((await orders(ann).send(1)).id)).rejects.toMatchObject(forbidden)
+})
+
+it.each([[undefined], [''], [2 ** 60], [['ann']]])('refuses a login that has only the subject %j', async (sub) => {
+  const { logIn } = await start()
+  await expect(logIn(sub)).rejects.toMatchObject({ code: 'Unauthorized', message: expect.stringContaining("'s sub") })
+})
+
+it('takes an integer as the subject', async () => {
+  const { root, logIn } = await start()
+  await root.respond('cart.*.add', ({ caller }) => caller?.subject)
+  expect((await (await logIn(42)).request(`cart.${encodeWord(42)}.add`, 1)).body).toBe('42')
+})
+
+it('refuses the options with which a customer would disturb the others in a shared queue', async () => {
+  const { root, bob } = await start()
+  await root.admin.setUser('customer', { rights: { write: ['orders', 'mine.{{sub}}', 'carts.{{sub}}'] } })
+  await Promise.all([
+    orders(root).bind('feedback'),
+    root.queue('mine.bob').declare(),
+    root.store('carts.bob').declare(),
+  ])
+  const long = [{ delayMs: HOUR_MS }, { deliverAt: Date.now() + HOUR_MS }, { dedupId: 'a', dedupMs: HOUR_MS }]
+  for (const options of [{ key: 'ann' }, { key: 'bobby' }, { priority: 9 }, { maxAttempts: 9 }, ...long]) {
+    await expect(orders(bob).send(1, options)).rejects.toMatchObject(forbidden)
+    await expect(bob.publish('feedback', 1, options)).rejects.toMatchObject(forbidden)
+    await expect(bob.transaction((tx) => void tx.publish('feedback', 1, options))).rejects.toMatchObject(forbidden)
+    await bob.queue('mine.bob').send(1, options)
+  }
+  await bob.store('carts.bob').set('teapot', 1)
+  // These share a frame.
+  const sent = await Promise.allSettled(['bob', 'ann', 'bob.7'].map((key) => orders(bob).send(1, { key })))
+  expect(sent.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
+  expect(await orders(root).stats({ consistent: true })).toMatchObject({ ready: 2, delayed: 0 })
+})
+
+it('gives a customer only schedules of its own, within its rates', async () => {
+  const { root, ann, bob } = await start()
+  const every = (client: Client, id: string, everyMs: number, more = {}) =>
+    client.schedule(id, { everyMs }, { queue: 'orders', body: 1, ...more })
+  for (const id of ['orders', 'cart.bob.a']) await expect(every(bob, id, HOUR_MS)).rejects.toMatchObject(forbidden)
+  const quotas = { messagesPerSecond: 21, bytesPerSecond: 50_000 }
+  await root.admin.setUser('customer', { rights: { configure: ['cart.{{sub}}.*', 'shared'] }, quotas })
+  await expect(every(bob, 'shared', HOUR_MS)).rejects.toMatchObject(forbidden)
+  await expect(every(bob, 'cart.bob.a', HOUR_MS, { priority: 9 })).rejects.toMatchObject(forbidden)
+  await expect(every(bob, 'cart.bob.a', 100, { body: 'x'.repeat(5_001) })).rejects.toThrow('bytes per second')
+  for (const id of ['a', 'b']) await every(bob, `cart.bob.${id}`, 100)
+  await every(bob, 'cart.bob.c', HOUR_MS)
+  await expect(every(bob, 'cart.bob.d', HOUR_MS)).rejects.toThrow('messages per second')
+  await every(bob, 'cart.bob.a', 101)
+  await every(ann, 'cart.ann.a', 100)
+})
+
+it("works with an email address in AMQP's queues and Redis's keys, and shows nobody the totals", async () => {
+  const { provider, mesh, root, bob } = await start()
+  const quotas = { queues: 9, connectionsPerIdentity: 9 }
+  await root.admin.setUser('customer', { rights: { queues: ['mine.{{sub}}.#'] }, quotas })
+  const { amqp, redis } = mesh.node('n1').adapterPorts
+  const [password, word] = [provider.token({ sub: 'ann@shop.example' }), encodeWord('ann@shop.example')]
+  const connection = closeAfterTest(await connectAmqp({ hostname: '127.0.0.1', port: amqp, username: '', password }))
+  await (await connection.createChannel()).assertQueue(`mine.${word}.jobs`)
+  const client = new Redis({ host: '127.0.0.1', port: redis!, password })
+  closeAfterTest({ close: async () => client.disconnect() })
+  expect(await client.set(`mine.${word}.cart`, 1)).toBe('OK')
+
+  await expect(client.dbsize()).rejects.toThrow('NOPERM')
+  await expect(client.eval("return redis.call('DBSIZE')", 0)).rejects.toThrow('observe')
+  expect(await client.info('keyspace')).not.toContain('db0')
+  const identityQuotas = [{ quota: 'connectionsPerIdentity', limit: 9 }]
+  expect(await bob.usage()).toEqual({ user: 'customer', identityQuotas, quotas: [], locations: [] })
 })
 
 it('refuses a renewal with other values', async () => {
@@ -141,7 +212,7 @@ it('reconnects the customers when the placeholders come to name another claim', 
 
 it("shows a customer nothing of another's connections, schedules, subscriptions and messages", async () => {
   const { provider, mesh, root, http, ann, bob } = await start()
-  await root.admin.setUser('customer', { rights: { read: ['mine.{{sub}}'] } })
+  await root.admin.setUser('customer', { rights: { read: ['mine.{{sub}}'], configure: ['cart.{{sub}}.*'] } })
   const { amqp, redis } = mesh.node('n1').adapterPorts
   const password = (sub: string) => provider.token({ sub })
   closeAfterTest(await connectAmqp({ hostname: '127.0.0.1', port: amqp, username: '', password: password('ann') }))
@@ -174,7 +245,8 @@ it('explains and changes patterns with placeholders in the CLI, and exports them
   const { mesh, root } = await start()
   const user = (...args: string[]) => runCli(['user', ...args, '-s', mesh.url('n1'), '--token', 'master'])
   const can = (topic: string, ...more: string[]) => user('can', 'customer', 'subscribe', topic, ...more)
-  expect((await can('inbox.a%2Eb.x', '--claim', 'sub=a.b')).stdout).toMatch(/^yes: the pattern 'inbox.a%2Eb.#'/)
+  expect((await can('inbox.a~2Eb.x', '--claim', 'sub=a.b')).stdout).toMatch(/^yes: the pattern 'inbox.a~2Eb.#'/)
+  expect((await can('inbox.a.b.x', '--claim', 'sub=a.b')).stderr).toContain("{{sub}} stands for 'a~2Eb'")
   expect(await can('inbox.ann.x')).toMatchObject({
     stdout: expect.stringMatching(/^no/),
     stderr: expect.stringContaining('--claim sub='),

@@ -44,10 +44,10 @@ export interface Decision extends Partial<DecidingPattern> {
 }
 
 /**
- * Fills the user's placeholders with claims that are given as `NAME=VALUE`. `missing` are the claims that they name in
- * vain. Throws MeshError Validation.
+ * Fills the user's placeholders with claims that are given as `NAME=VALUE`. `notes` name the claims that are missing
+ * or escaped. Throws MeshError Validation.
  */
-export function withClaims(user: UserInfo, given: readonly string[] = []): { user: UserInfo; missing: string[] } {
+export function withClaims(user: UserInfo, given: readonly string[] = []): { user: UserInfo; notes: string[] } {
   const pairs = given.map((claim) => {
     const [, name, value] = /^([^=]+)=(.*)$/s.exec(claim) ?? []
     if (name === undefined) throw new MeshError('Validation', `--claim '${claim}' does not have the form NAME=VALUE`)
@@ -59,8 +59,12 @@ export function withClaims(user: UserInfo, given: readonly string[] = []): { use
     claims: { email_verified: true, ...Object.fromEntries(pairs) },
   }
   const principal = principalFor(user.user, claims, identity)
-  const missing = claims.filter((claim) => !Object.hasOwn(placeholdersOf(principal), claim))
-  return { user: { ...user, ...resolvePermissions(user, principal) }, missing }
+  const words = new Map(Object.entries(placeholdersOf(principal)))
+  const missing = claims.filter((claim) => !words.has(claim))
+  const notes = [...words].flatMap(([name, word]) => (word.includes('~') ? `{{${name}}} stands for '${word}'` : []))
+  if (missing.length > 0)
+    notes.push(`the answer is for a login without ${missing.join(' and ')}: add --claim ${missing[0]}=VALUE`)
+  return { user: { ...user, ...resolvePermissions(user, principal) }, notes }
 }
 
 /**

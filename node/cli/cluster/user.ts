@@ -341,9 +341,8 @@ async function explainPermission(
   },
 ): Promise<void> {
   const decision = await withClient(options, async (client) => {
-    const { user, missing } = withClaims(await userNamed(client, name), options.claim)
-    if (missing.length > 0)
-      printNote(`the answer is for a login without ${missing.join(' and ')}: add --claim ${missing[0]}=VALUE`)
+    const { user, notes } = withClaims(await userNamed(client, name), options.claim)
+    for (const note of notes) printNote(note)
     const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
     const queues = subject === undefined || isStream ? [] : await client.admin.queues()
     const group = queues.find(({ queue }) => queue === subject)?.group

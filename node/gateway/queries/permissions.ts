@@ -1,6 +1,7 @@
 /** The permission checks that the kinds of queries share, and the filters for what a user may see of an answer. */
 
 import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { ClusterStatus } from '../../../wire/model/management/cluster-status.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
@@ -52,8 +53,22 @@ export class QueryPermissions {
    * has sent them itself. Its dedup ids name only its own messages.
    */
   follows(queue: string, jobs: readonly MessageRef[]): boolean {
-    if (!hasClaims(this.session.principal) || !this.session.may('write', queue)) return false
-    return jobs.length > 0 && jobs.every((job) => 'dedupId' in job || this.hasSent(job))
+    return this.#mayFollow(queue, jobs) && jobs.every((job) => 'dedupId' in job || this.hasSent(job))
+  }
+
+  #mayFollow(queue: string, jobs: readonly MessageRef[]): boolean {
+    return jobs.length > 0 && hasClaims(this.session.principal) && this.session.may('write', queue)
+  }
+
+  requireJobs(queue: string, jobs: readonly MessageRef[]): void {
+    if (this.follows(queue, jobs)) return
+    if (!this.#mayFollow(queue, jobs) || this.reads(queue)) return this.requireMessages(queue)
+    // An error that names `read` would lead the operator to open every customer's jobs to all.
+    const which = `only the jobs that it has sent itself, in its last ${limits.sendersPerPrincipalMax} sessions`
+    throw new MeshError(
+      'Forbidden',
+      `in the queue '${queue}', the user '${this.session.principal}' can follow ${which}`,
+    )
   }
 
   hasSent({ session }: { readonly session: number }): boolean {

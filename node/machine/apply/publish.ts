@@ -37,6 +37,7 @@ import { delayedRoute } from '../lifecycle/delayed-exchanges.ts'
 import { applyPipeline, applyProduce } from '../protocols.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
+import { denyOptions } from '../routing/claims.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
 import { countOf } from '../routing/streams.ts'
@@ -215,11 +216,13 @@ function publishFrom(
   const { state } = context
   const { count } = frame
   const authorize = publishAuthorizer(state, session)
+  const checksOptions = hasClaims(session.user)
   const routes: (Route | RoutingRejection | undefined)[] = []
   for (let i = from; i < count; ) {
     if (context.routing <= 0) return i
     const topic = frame.topicNumber(i)
-    const rangeEnd = frame.rangeEnd(i)
+    // The messages of a range may differ in key and priority, which `denyOptions` checks.
+    const rangeEnd = checksOptions && frame.isOrdered ? i + 1 : frame.rangeEnd(i)
     let routed = routes[topic]
     if (routed === undefined) {
       routed = authorize?.(frame.topic(topic)) ?? route(state, frame.topic(topic))
@@ -230,6 +233,8 @@ function publishFrom(
       context.routing -= routed.cost ?? 0
       if (!('code' in routed)) mergeOnWrite(context, session, frame.topic(topic), routed)
     }
+    if (checksOptions && !('code' in routed))
+      routed = denyOptions(state, session, frame.topic(topic), frame.attributesOf(i)) ?? routed
     i =
       'code' in routed
         ? reject(context, session, to, i, rangeEnd, routed)

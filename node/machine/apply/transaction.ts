@@ -22,6 +22,7 @@ import { delayedRoute } from '../lifecycle/delayed-exchanges.ts'
 import { isHeld, settleRange } from '../lifecycle/settle-range.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
+import { denyOptions } from '../routing/claims.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
 import { countOf } from '../routing/streams.ts'
@@ -155,7 +156,11 @@ export function validate(
     const found: Route | RoutingRejection = routes[number] ?? authorize?.(destination) ?? route(state, destination)
     routes[number] = found
     const attributes = frame.attributesOf(i)
-    const appended = 'code' in found ? found : appendRoute(state, session, found, destination, attributes)
+    const appended =
+      'code' in found
+        ? found
+        : (denyOptions(state, session, destination, attributes) ??
+          appendRoute(state, session, found, destination, attributes))
     const routed = 'code' in appended ? appended : delayedRoute(state, appended, destination, attributes)
     if ('code' in routed) {
       rejection = inFrame(frame, routed, i)

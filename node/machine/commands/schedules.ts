@@ -5,11 +5,13 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { exceededQuota } from '../../../wire/model/quotas.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem } from '../../../wire/model/schedule.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'
 import { obstacleTo } from '../queries/schedules.ts'
-import { deny, denyForeignId, principalProblem } from '../routing/authorize.ts'
+import { deny, principalProblem } from '../routing/authorize.ts'
+import { denyForeignId } from '../routing/claims.ts'
 import { denyOwner } from '../routing/schedules.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -33,7 +35,7 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const definition = storedDefinition(fields as unknown as ScheduleDefinition)
   // An admin may give the schedule an owner who does not exist yet, as an import of definitions does.
   const forbidden =
-    denyForeignId(state, session, 'schedule id', definition.schedule) ??
+    denyId(state, session, definition.schedule) ??
     (owner === session.user ? denyOwner(state, { definition, owner }) : deny(state, session, 'admin'))
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)
@@ -58,7 +60,8 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
     queueRejection(state, definition) ??
     excessOf(state, definition, known) ??
     (isAdded ? quotaRejection(state, owner, 'schedules') : undefined) ??
-    (growth > 0 ? quotaRejection(state, owner, 'scheduleBytes', growth) : undefined)
+    (growth > 0 ? quotaRejection(state, owner, 'scheduleBytes', growth) : undefined) ??
+    rateRejection(state, owner, definition)
   if (rejection !== undefined) return rejection
   keepList(state, state.queues.get(definition.queue ?? ''))
   mergeOnUse(context, session, state.queues.get(definition.queue ?? ''))
@@ -75,7 +78,7 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
   const problem = scheduleIdProblem(name)
   if (problem !== undefined) return invalid(problem)
   const known = state.schedules.get(name as string)
-  const rejection = denyForeignId(state, session, 'schedule id', name as string) ?? denySchedule(state, session, known)
+  const rejection = denyId(state, session, name as string) ?? denySchedule(state, session, known)
   if (rejection !== undefined) return rejection
   if (known !== undefined) state.schedules.delete(known)
   return { result: { count: Number(known !== undefined) } }
@@ -100,7 +103,7 @@ export function removeSchedulesOf(state: State, owner: string): void {
 function ownSchedule(state: State, session: Session, { schedule: name }: Fields): Schedule | Rejection {
   const problem = scheduleIdProblem(name)
   if (problem !== undefined) return invalid(problem)
-  const foreign = denyForeignId(state, session, 'schedule id', name as string)
+  const foreign = denyId(state, session, name as string)
   if (foreign !== undefined) return foreign
   const known = state.schedules.get(name as string)
   if (known === undefined) return { code: 'NotFound', message: `there is no schedule '${name}'` }
@@ -129,7 +132,8 @@ export function resumeSchedule(context: ApplyContext, session: Session, fields: 
     const rejection =
       denyOwner(state, { ...known, owner }) ??
       quotaRejection(state, owner, 'schedules') ??
-      quotaRejection(state, owner, 'scheduleBytes', bytesOf(known))
+      quotaRejection(state, owner, 'scheduleBytes', bytesOf(known)) ??
+      rateRejection(state, owner, known.definition)
     if (rejection !== undefined) return rejection
   }
   replace(context, { ...withPause(state, known, false), revision: context.generateId(), owner, formerOwner: '' })
@@ -162,6 +166,10 @@ function replace({ state, effects }: ApplyContext, schedule: Schedule): void {
   effects.push({ type: 'scheduleChanged' })
 }
 
+function denyId(state: State, session: Session, id: string): Rejection | undefined {
+  return denyForeignId(state, session, 'schedule id', id, 'configure')
+}
+
 function denySchedule(state: State, session: Session, known: Schedule | undefined): Rejection | undefined {
   const rejection = known === undefined || known.owner === session.user ? undefined : deny(state, session, 'manage')
   if (rejection === undefined) return undefined
@@ -188,6 +196,32 @@ function excessOf(
   }
   if (schedules.bytes - bytesOf(known) + bytesOf({ definition }) <= limits.schedulesBytesMax) return undefined
   return limitExceeded(`the messages of all schedules would have more than ${limits.schedulesBytesMax} bytes`)
+}
+
+/**
+ * Schedules send without a connection, so no node counts them toward their owner's rates. Instead, the owner's schedules
+ * together must stay within these. Each counts as running at least once a second, which also bounds their number.
+ */
+function rateRejection(state: State, owner: string, definition: StoredDefinition): Rejection | undefined {
+  const quotas = state.users.get(owner)?.quotas
+  if ((quotas?.messagesPerSecond ?? quotas?.bytesPerSecond) === undefined) return undefined
+  state.workUnits += state.schedules.size
+  const others = [...state.schedules].filter(
+    (each) => each.owner === owner && each.definition.schedule !== definition.schedule,
+  )
+  const rates = { messagesPerSecond: 0, bytesPerSecond: 0 }
+  for (const each of [...others, { definition }]) {
+    const runs = Math.ceil(1000 / (each.definition.everyMs ?? 1000))
+    rates.messagesPerSecond += runs
+    rates.bytesPerSecond += runs * bytesOf(each)
+  }
+  for (const quota of ['messagesPerSecond', 'bytesPerSecond'] as const) {
+    const most = quotas![quota]
+    if (most === undefined || rates[quota] <= most) continue
+    const why = 'with its schedules, each of which counts as running at least once a second'
+    return limitExceeded(`${exceededQuota(userNameOf(owner), quota, most)} ${why}`)
+  }
+  return undefined
 }
 
 function isSameRule(a: StoredDefinition, b: StoredDefinition): boolean {

@@ -240,7 +240,12 @@ function placeholderRejectionOf(known: StoredUser | undefined, { rights, denied,
   const problem = patternsWithBraces({ rights, denied }).map(placeholderProblem).find(Boolean)
   if (problem !== undefined) return invalid(problem)
   const claims = claimsIn({ rights: { ...known?.rights, ...rights }, denied: { ...known?.denied, ...denied } })
-  if (claims.length === 0) return undefined
+  if (claims.length === 0) {
+    if (!known?.claims.length || ![...known.trust.keys()].some((rule) => trust[rule] !== null)) return undefined
+    const why = "those who log in by its trust rules would share each other's sessions, dedup ids and schedules"
+    const message = `without a placeholder for a claim in the user '${known.name}', ${why}; keep one, or drop the rules first`
+    return { code: 'Precondition', message }
+  }
   if (claims.length > limits.placeholderClaimsMax)
     return limitExceeded(`the placeholders of a user name at most ${limits.placeholderClaimsMax} claims`)
   const rules = [...(known?.trust.keys() ?? []), ...Object.keys(trust)].filter((rule) => trust[rule] !== null)

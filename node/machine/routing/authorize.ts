@@ -21,7 +21,7 @@ import {
   streamDenial,
 } from '../../../wire/model/permissions/decisions.ts'
 import { covers } from '../../../wire/model/permissions/patterns.ts'
-import { hasClaims, PRINCIPAL_CHARS_MAX, userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { PRINCIPAL_CHARS_MAX, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { coarsePermissionFor, refusalText } from '../../../wire/model/permissions/refusals.ts'
 import { isAllowedInRoot } from '../../../wire/model/virtual-host.ts'
 import { boundObject, deniedReach, passesDenied } from '../state/denied-streams.ts'
@@ -43,18 +43,6 @@ export type Actor = Session | Pick<Session, 'user'>
 export function principalProblem({ rules }: State, principal: string): string | undefined {
   const mayHaveClaims = rules.hasPlaceholders && principal.length <= PRINCIPAL_CHARS_MAX
   return loginNameProblem('user', mayHaveClaims ? userNameOf(principal) : principal)
-}
-
-/**
- * The ids of schedules and of Kafka's transactions belong to whoever uses them first. So that no principal with claims
- * can take or probe the ids of another, its ids must be names that it may write to or publish on.
- */
-export function denyForeignId(state: State, actor: Actor, noun: string, id: string): Rejection | undefined {
-  if (!hasClaims(actor.user) || may(state, actor, 'manage')) return undefined
-  if (queueNameProblem(id) === undefined && (may(state, actor, 'write', id) || may(state, actor, 'publish', id)))
-    return undefined
-  const message = `the ${noun} '${id}' must be a name for which the user '${actor.user}' has the right 'write' or 'publish'`
-  return { code: 'Forbidden', message }
 }
 
 /** Whether the actor has the permission `need` for `subject`, which must be a valid name or pattern. */

@@ -4,14 +4,18 @@ import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
 import type { Route, State } from '../state/state.ts'
 import { deny, denyPublish } from './authorize.ts'
+import { denyOptions } from './claims.ts'
 import type { RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 import { isStored } from './streams.ts'
 
 type Sender = Pick<Schedule, 'definition' | 'owner'>
 
-export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
-  return topic === undefined ? deny(state, { user: owner }, 'write', queue) : denyPublish(state, { user: owner }, topic)
+export function denyOwner(state: State, { definition, owner }: Sender): Rejection | undefined {
+  const { topic, queue, priority } = definition
+  const actor = { user: owner }
+  const denial = topic === undefined ? deny(state, actor, 'write', queue) : denyPublish(state, actor, topic)
+  return denial ?? denyOptions(state, actor, destinationOf(definition), { priority })
 }
 
 /**

@@ -115,7 +115,7 @@ export const keyCommands: KeyspaceCommands = {
   RENAMENX: rename(false),
   COPY: writing(-3, copy, { keys: [1, 2], needs: firstAndRest(READ, WRITE) }),
   MEMORY: reading(-2, memory, { since: 8, findKeys: (args) => (word(args[1]) === 'USAGE' ? args.slice(2, 3) : []) }),
-  DBSIZE: keyless(1, (keyspace) => keyspace.size()),
+  DBSIZE: { ...keyless(1, (keyspace) => keyspace.size()), countsAllKeys: true },
   TIME: keyless(1, ({ nowMs }) => [String(Math.floor(nowMs / 1000)), String(Math.floor((nowMs % 1000) * 1000))]),
   PING: keyless(-1, (_, args) => {
     if (args.length > 2) throw wrongArity('ping')

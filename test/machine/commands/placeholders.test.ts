@@ -35,8 +35,14 @@ it("does not attach one customer to another's session, also after a checkpoint",
 it('trusts one issuer while placeholders name claims', () => {
   expect(set({ trust: { 'other:aud=web': true } })).toBe('Precondition')
   expect(set({ trust: { 'other:aud=web': true, 'corp:aud=web': null } })).toBe('ok')
-  expect(set({ trust: { 'corp:aud=web': true }, rights: { queues: ['a.{{user}}'], publish: [] } })).toBe('ok')
+  const trust = { 'other:aud=web': null, 'other:aud=app': true, 'corp:aud=web': true } as const
+  expect(set({ trust, rights: { queues: ['a.{{user}}'], publish: [] } })).toBe('ok')
   expect(set({ denied: { read: own } })).toBe('Precondition')
+})
+
+it('keeps the last placeholder for a claim while the trust rules stay', () => {
+  expect([set({ rights: { queues: [] } }), set({ rights: { publish: [] } })]).toEqual(['ok', 'Precondition'])
+  expect(set({ rights: { publish: [] }, trust: { 'corp:aud=web': null } })).toBe('ok')
 })
 
 it('limits the claims of a user', () => {

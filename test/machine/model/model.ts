@@ -17,6 +17,7 @@ import { DedupMode, type MessageAttributes } from '../../../wire/message/attribu
 import { attributesOf, errorsOf, type FeedFrame, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
 import { adoptQueues } from './authors.ts'
 import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
+import { mayUseOptions } from './claims.ts'
 import { applyCommand } from './commands.ts'
 import { consumerGroupDeadlines, expireConsumerGroups } from './consumer-groups.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
@@ -698,6 +699,7 @@ export class Model extends ModelState {
       return { code: 'NotFound', message: `there is no queue '${queue}'` }
     }
     if (queue !== undefined && this.queueNamed(queue)!.group) return { code: 'Precondition', message: ANY_TEXT }
+    if (!mayUseOptions(this, session, topic, attributes)) return { code: 'Forbidden', message: ANY_TEXT }
     const isUndecided = () =>
       this.streamsOf(topic, attributes).some((stream) => decisionFor(this, stream, attributes) === 'undecided')
     return (

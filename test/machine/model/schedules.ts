@@ -3,6 +3,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { isFull } from './capacity.ts'
+import { isOwnName, mayUseOptions } from './claims.ts'
 import { shareOnUse } from './defaults.ts'
 import { queuesReached, streamsReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
@@ -21,14 +22,23 @@ function rejected(code: Code): CommandResult {
   return { code, message: ANY_TEXT }
 }
 
-function mayPublish(model: ModelState, { definition: { topic, queue }, owner: user }: Sender): boolean {
+function mayPublish(model: ModelState, { definition: { topic, queue, priority }, owner: user }: Sender): boolean {
+  if (!mayUseOptions(model, { user }, topic ?? `#${queue}`, { priority })) return false
   return topic === undefined ? has(model, { user }, 'write', queue) : mayStoreOn(model, { user }, topic)
 }
 
 function isForeignId(model: ModelState, session: ModelSession, id: string): boolean {
-  return (
-    isCustomer(session.user) && !(['manage', 'write', 'publish'] as const).some((each) => has(model, session, each, id))
+  return isCustomer(session.user) && !has(model, session, 'manage') && !isOwnName(model, session, 'configure', id)
+}
+
+function exceedsRates(model: ModelState, { definition, owner }: Sender): boolean {
+  const { messagesPerSecond = Number.POSITIVE_INFINITY, bytesPerSecond = Number.POSITIVE_INFINITY } =
+    userOf(model, owner)?.quotas ?? {}
+  const own = model.schedules.filter((each) => each.owner === owner && each.definition.schedule !== definition.schedule)
+  const runs = [...own.map((each) => each.definition), definition].flatMap(({ everyMs = 1000, message }) =>
+    Array(Math.ceil(1000 / everyMs)).fill(atob(message)),
   )
+  return runs.length > messagesPerSecond || runs.join('').length > bytesPerSecond
 }
 
 /** The queues that get a run, or why neither a queue nor a stream gets it. */
@@ -86,6 +96,7 @@ function resume(model: ModelState, { user }: ModelSession, known: ModelSchedule)
     const bytes = Buffer.byteLength(definition.message, 'base64')
     if (excessOf(model, user, 'schedules') ?? excessOf(model, user, 'scheduleBytes', bytes))
       return rejected('LimitExceeded')
+    if (exceedsRates(model, { definition, owner: user })) return rejected('LimitExceeded')
     known.owner = user
   } else if (!isPaused) return undefined
   setPaused(model, known, false)
@@ -137,6 +148,7 @@ function set(
   const growth = Buffer.byteLength(definition.message, 'base64') - Buffer.byteLength(replaced, 'base64')
   if (owner === session.user && growth > 0 && excessOf(model, owner, 'scheduleBytes', growth))
     return { code: 'LimitExceeded', message: ANY_TEXT }
+  if (exceedsRates(model, { definition, owner })) return rejected('LimitExceeded')
   shareOnUse(model, session, queue)
   const revision = model.generatedId()
   const unplanned = { isPlanned: false, dueMs: model.clockMs, fromMs: model.clockMs, firedMs: 0 }

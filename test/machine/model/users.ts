@@ -393,6 +393,8 @@ export function setUser(
   }
   if (model.machineVersion >= 10) {
     if (lists.flat(2).includes(MISPLACED)) return rejected('Validation')
+    if (known && hasClaim(known) && !hasClaim(user) && known.trust.some((rule) => user.trust.includes(rule)))
+      return rejected('Precondition')
     if (hasClaim(user) && new Set(user.trust.map((rule) => rule.split(':')[0])).size > 1)
       return rejected('Precondition')
   }

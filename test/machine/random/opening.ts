@@ -158,8 +158,8 @@ function* firstCustomers(model: Model): Iterable<TestFrame> {
     yield* newSession(model, 'n2', `bob sub=${sub}`, [
       ...subscription(`sub.${sub}`, 'x.y'),
       { type: 'configureQueue', queue: 'b.c', settings: { deadLetter: 'a' } },
-      { type: 'setSchedule', schedule: `x.${sub}`, everyMs: 500, topic: `x.${sub}`, message: MESSAGES[0]! },
-      { type: 'pauseSchedule', schedule: 'x.c' },
+      { type: 'setSchedule', schedule: `b.${sub}`, everyMs: 500, topic: `x.${sub}`, message: MESSAGES[0]! },
+      { type: 'pauseSchedule', schedule: 'b.c' },
       { type: 'move', queue: `b.${sub}`, to: 'a', perSecond: 1 },
     ])
   }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { principalFor } from '../../../node/auth/principal.ts'
+import { encodeName } from '../../../wire/model/name-escape.ts'
 import { topicProblem } from '../../../wire/model/names.ts'
 import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
 import { sharesNames } from '../../../wire/model/permissions/patterns.ts'
@@ -18,7 +19,23 @@ const principalOf = (claims: Record<string, unknown>, names = ['sub'], issuer = 
 
 /** Few pieces, so that two values often differ only in what an encoding might lose. */
 const pieces = ['a', 'b', '.', '*', '#', '%', '%2E', '%2e', '%25', ' ', '\n', '\0', '\u0085', '\u00a0', '\ufeff']
-const more = ['=', 'org=', '{{', '}}', '{{sub}}', '{{{{', '$&', '\ud800', '\ud801', '\ufffd', 'é', 'e\u0301', 'meshmq']
+const more = [
+  '~',
+  '~2E',
+  '=',
+  'org=',
+  '{{',
+  '}}',
+  '{{sub}}',
+  '{{{{',
+  '$&',
+  '\ud800',
+  '\ud801',
+  '\ufffd',
+  'é',
+  'e\u0301',
+  'meshmq',
+]
 const value = fc.array(fc.constantFrom(...pieces, ...more), { maxLength: 3 }).map((all) => all.join(''))
 const template = fc
   .tuple(
@@ -39,7 +56,10 @@ it("lets no claim's value reach the names of another value", () => {
         const principal = Buffer.from(principalOf(each, ['org', 'sub'])).toString()
         expect(userNameOf(principal)).toBe('customer')
         const { sub } = placeholdersOf(principal)
-        if (sub !== undefined) expect([topicProblem(sub), decodeURIComponent(sub)]).toEqual([undefined, each.sub])
+        if (sub !== undefined) {
+          const decoded = decodeURIComponent(sub.replaceAll('~', '%'))
+          expect([topicProblem(sub), encodeName(sub), decoded]).toEqual([undefined, sub, each.sub])
+        }
         return { principal, own: resolvePermissions({ rights: { read: [pattern] } }, principal).rights.read![0] }
       })
       expect(a!.principal).not.toBe(b!.principal)
@@ -78,7 +98,7 @@ it.each([
   ['email', { email: 'a@b', email_verified: true }, 'corp', 'a@b'],
   ['email', { email: 'a@b' }, 'corp', undefined],
   ['constructor', {}, 'corp', undefined],
-  ['dns', { dns: ['A.b'] }, 'certificate', 'a%2Eb'],
+  ['dns', { dns: ['A.b'] }, 'certificate', 'a~2Eb'],
   ['ou', { ou: ['a', 'b'] }, 'certificate', undefined],
 ])('reads the claim %s of %j', (claim, claims, issuer, word) => {
   const { rights } = resolvePermissions({ rights: { read: [`a.{{${claim}}}`] } }, principalOf(claims, [claim], issuer))

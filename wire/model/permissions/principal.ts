@@ -11,6 +11,8 @@ export const USER_PLACEHOLDER = 'user'
 /** A user's name has at most 63 characters, and each of its claims takes fewer than 400. */
 export const PRINCIPAL_CHARS_MAX = 4_096
 
+const encoder = new TextEncoder()
+
 export function userNameOf(principal: string): string {
   const space = principal.indexOf(' ')
   return space < 0 ? principal : principal.slice(0, space)
@@ -22,13 +24,16 @@ export function hasClaims(principal: string): boolean {
 }
 
 /**
- * Returns the word that a placeholder stands for if its claim has this value. Dots, `*`, `#`, `%`, white space and
- * control characters are percent-encoded, so `ann@shop.example` becomes `ann@shop%2Eexample`.
+ * Returns the word that a placeholder stands for if its claim has this value. Dots, `*`, `#`, `%`, `~`, white space and
+ * control characters are written as `~` and two hex digits for each byte, so `ann@shop.example` becomes
+ * `ann@shop~2Eexample`.
  */
-export function encodeWord(value: string): string {
-  return value.replace(/[.*#%\s\p{Control}]/gu, (char) =>
-    char === '.' ? '%2E' : char === '*' ? '%2A' : encodeURIComponent(char),
-  )
+export function encodeWord(value: string | number): string {
+  // AMQP, Redis and URLs pass `~` unchanged, but not `%`.
+  const escaped = (byte: number) => `~${byte.toString(16).toUpperCase().padStart(2, '0')}`
+  return value
+    .toString()
+    .replace(/[.*#%~\s\p{Control}]/gu, (char) => Array.from(encoder.encode(char), escaped).join(''))
 }
 
 /** Returns the words that the principal's placeholders stand for, by their names. */
@@ -39,6 +44,12 @@ export function placeholdersOf(principal: string): Record<string, string> {
     return equals < 0 ? [] : [[claim.slice(0, equals), claim.slice(equals + 1)]]
   })
   return Object.fromEntries([[USER_PLACEHOLDER, encodeWord(user)], ...pairs])
+}
+
+/** Returns the words of the principal's claims. */
+export function claimWordsOf(principal: string): string[] {
+  const { [USER_PLACEHOLDER]: _user, ...claims } = placeholdersOf(principal)
+  return Object.values(claims)
 }
 
 /**

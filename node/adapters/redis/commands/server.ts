@@ -2,6 +2,7 @@
 
 import { arch, machine, totalmem, type } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
+import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
@@ -100,8 +101,11 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
       fields[`quota_${quota}`] = `used=${used},limit=${limit}`
     return fields
   },
-  Keyspace({ services }) {
+  Keyspace({ services, login: { raw } }) {
     const fields: Fields = {}
+    // The counts would show one customer what the others do.
+    if (raw && hasClaims(services.host.userOf(raw.session) ?? '') && !services.host.may(raw.session, 'observe'))
+      return fields
     for (const [database, { keys, expiring, hashesWithFieldTtls }] of services.host.redis.keyCounts().entries()) {
       // `avg_ttl` is always 0, which is what Redis reports while it has no estimate.
       if (keys > 0)

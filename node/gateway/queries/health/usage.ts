@@ -1,6 +1,8 @@
 /** Answers the query `usage`: a user's quotas, and where its messages are. */
+
 import { MeshError } from '../../../../wire/errors.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
+import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { IDENTITY_QUOTAS, QUOTAS, type UsageLocation, type UserUsage } from '../../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Machine } from '../../../machine/index.ts'
@@ -20,14 +22,18 @@ export function* usageOf(
   if (user === '') throw new MeshError('Validation', 'this client is not logged in as a user, so it must name one')
   const limits = machine.users.get(user)?.quotas
   if (limits === undefined) throw new MeshError('NotFound', `there is no user '${user}'`)
+  const identityQuotas = IDENTITY_QUOTAS.flatMap((quota) => {
+    const limit = limits[quota]
+    return limit === undefined ? [] : [{ quota, limit }]
+  })
+  const ofIdentity = { user, ...(identityQuotas.length > 0 && { identityQuotas }) }
+  // The totals would show one customer what the others do.
+  const { session } = permissions
+  if (hasClaims(session.principal) && !session.may('observe')) return { ...ofIdentity, quotas: [], locations: [] }
   const used = machine.users.usage(user)
   const quotas = QUOTAS.flatMap((quota) => {
     const limit = limits[quota]
     return limit === undefined ? [] : [{ quota, limit, used: used[quota] }]
-  })
-  const identityQuotas = IDENTITY_QUOTAS.flatMap((quota) => {
-    const limit = limits[quota]
-    return limit === undefined ? [] : [{ quota, limit }]
   })
   const named: UsageLocation[] = []
   const unnamed = new Map<UsageLocation['kind'], UsageLocation>()
@@ -41,7 +47,7 @@ export function* usageOf(
     yield
   }
   const locations = [...named, ...unnamed.values()].sort(largestFirst)
-  return { user, quotas, ...(identityQuotas.length > 0 && { identityQuotas }), locations }
+  return { ...ofIdentity, quotas, locations }
 }
 
 function largestFirst(a: UsageLocation, b: UsageLocation): number {

@@ -34,9 +34,8 @@ const readsMessagesOrDeadLetters: Permission<Parsed<DeadLetterFields>> = ({ name
   if (!permissions.hasDeadLettersIn(name)) permissions.refuseMessages(name)
   if (origin !== undefined && !permissions.seesOrigin(origin)) permissions.refuseMessages(origin)
 }
-const readsOrFollows: Permission<Parsed<NamedJobs>> = (query, permissions) => {
-  if (!permissions.follows(query.name, jobsIn(query))) permissions.requireMessages(query.name)
-}
+const readsOrFollows: Permission<Parsed<NamedJobs>> = (query, permissions) =>
+  permissions.requireJobs(query.name, jobsIn(query))
 
 export const queueQueries = {
   queue: {

@@ -9,7 +9,8 @@ import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
 import { type Command, type CommandResult, invalid, isIn, isName, precondition } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
-import { denyAppend, denyForeignId } from '../../routing/authorize.ts'
+import { denyAppend } from '../../routing/authorize.ts'
+import { denyForeignId } from '../../routing/claims.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -49,7 +50,7 @@ export function initProducerId(context: ApplyContext, session: Session, fields: 
     const problem = `the timeout of a transaction must be from 1 to ${most} milliseconds`
     return invalid(atLimit(state, 'transactionMs', problem).message)
   }
-  const foreign = denyForeignId(state, session, 'transactional id', name)
+  const foreign = denyForeignId(state, session, 'transactional id', name, 'write stream')
   if (foreign !== undefined) return foreign
   const known = kafkaOf(state).producers.byName.get(name)
   if (known === undefined) return newProducer(context, session, name, timeoutMs)

@@ -2,6 +2,7 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import type { Need } from '../../../../wire/model/permissions/decisions.ts'
+import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import type { RawCommand, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { isRead } from '../../../../wire/redis/operations.ts'
 import type { AuditedChange, Publication } from '../../../../wire/redis/results.ts'
@@ -265,6 +266,7 @@ export class TransactionKeyspace implements Keyspace {
   }
 
   #authorize(command: KeyspaceCommand, args: readonly string[]): void {
+    if (command.countsAllKeys && hasClaims(this.#session.user)) this.#require('observe')
     const keys = keysOf(command, args)
     for (let i = 0; i < keys.length; i++) {
       for (const need of command.needs(i, args)) this.#require(need, this.#nameOf(keys[i]!))

@@ -1,5 +1,7 @@
 /** The sources of Lua scripts. They are replicated state, so that EVALSHA works at every node and after a restart. */
 
+import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
+
 const SCRIPTS_MAX = 2_000
 const BYTES_MAX = 16 * 1024 * 1024
 /** A script is never evicted within this time of its last use, so that a client can rely on SCRIPT EXISTS. */
@@ -28,7 +30,7 @@ export class ScriptStore {
   /** Adds a script, and evicts the least recently used ones as needed. Returns false if that cannot make room. */
   add(script: StoredScript, isLoad: boolean): boolean {
     const share = isLoad ? 1 : EVAL_SHARE
-    const isOwn = ({ user }: StoredScript) => user === script.user
+    const isOwn = ({ user }: StoredScript) => userNameOf(user) === userNameOf(script.user)
     const hasUserRoom = script.user === '' || this.#makeRoom(script, share * USER_SHARE, isOwn)
     if (!hasUserRoom || !this.#makeRoom(script, share, () => true)) return false
     this.bySha.set(script.sha, script)
