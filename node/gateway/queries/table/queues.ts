@@ -116,7 +116,9 @@ export const queueQueries = {
   locate: {
     parse: { after: text, origin: text, reason: text, messages: strict.messages, withBodies: flag, unread: flag },
     permission: (query, permissions) => {
-      if (!onlyFollows(query, permissions)) readsMessagesOrDeadLetters(query, permissions)
+      if (onlyFollows(query, permissions) || permissions.reads(query.name)) return
+      if (permissions.hasDeadLettersIn(query.name)) readsMessagesOrDeadLetters(query, permissions)
+      else readsOrFollows(query, permissions)
     },
     audit: deniedReads,
     isLarge: true,
