@@ -60,9 +60,8 @@ export class QueryPermissions {
     return jobs.length > 0 && hasClaims(this.session.principal) && this.session.may('write', queue)
   }
 
-  requireJobs(queue: string, jobs: readonly MessageRef[]): void {
-    if (this.follows(queue, jobs)) return
-    if (!this.#mayFollow(queue, jobs) || this.reads(queue)) return this.requireMessages(queue)
+  refuseJobs(queue: string, jobs: readonly MessageRef[]): never {
+    if (!this.#mayFollow(queue, jobs)) this.refuseMessages(queue)
     // An error that names `read` would lead the operator to open every customer's jobs to all.
     const which = `only the jobs that it has sent itself, in its last ${limits.sendersPerPrincipalMax} sessions`
     throw new MeshError(

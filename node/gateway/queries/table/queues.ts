@@ -34,8 +34,10 @@ const readsMessagesOrDeadLetters: Permission<Parsed<DeadLetterFields>> = ({ name
   if (!permissions.hasDeadLettersIn(name)) permissions.refuseMessages(name)
   if (origin !== undefined && !permissions.seesOrigin(origin)) permissions.refuseMessages(origin)
 }
-const readsOrFollows: Permission<Parsed<NamedJobs>> = (query, permissions) =>
-  permissions.requireJobs(query.name, jobsIn(query))
+const readsOrFollows: Permission<Parsed<NamedJobs>> = (query, permissions) => {
+  const [{ name }, jobs] = [query, jobsIn(query)]
+  if (!permissions.follows(name, jobs) && !permissions.reads(name)) permissions.refuseJobs(name, jobs)
+}
 
 export const queueQueries = {
   queue: {
@@ -118,7 +120,7 @@ export const queueQueries = {
     permission: (query, permissions) => {
       if (onlyFollows(query, permissions) || permissions.reads(query.name)) return
       if (permissions.hasDeadLettersIn(query.name)) readsMessagesOrDeadLetters(query, permissions)
-      else readsOrFollows(query, permissions)
+      else permissions.refuseJobs(query.name, jobsIn(query))
     },
     audit: deniedReads,
     isLarge: true,
