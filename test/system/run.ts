@@ -319,7 +319,13 @@ class Run {
     // A member that leaves and joins again waits ten seconds for its promotion alone.
     await this.#advance(2 * healedWithinMs, () => !this.#nemesis.isChangingMembers)
     await this.#advance(healedWithinMs, () => this.#isHealthy())
-    await this.#advance(healedWithinMs, () => this.#isHealthy() && this.#isDone())
+    const isOver = () => this.#isHealthy() && this.#isDone()
+    let ready: number
+    // A distant consumer needs two round trips for each message, so it gets time for as long as the backlog shrinks.
+    do {
+      ready = this.#readyMessages()
+      await this.#advance(healedWithinMs, isOver)
+    } while (!isOver() && this.#network.distance !== undefined && this.#readyMessages() < ready)
     this.#healedMs = this.#scheduler.now() - began
     if (!this.#isHealthy() || !this.#isDone()) {
       throw new Violation('all work finishes after the faults end', this.#describe())
@@ -376,6 +382,11 @@ class Run {
   }
 
   /** Whether all nodes have applied the whole log, no promise is pending, and every queue is empty. */
+  #readyMessages(): number {
+    const queues = this.#leader()?.replica.machine.queues
+    return this.#ledger.queues.reduce((sum, queue) => sum + (queues?.stats(queue)?.ready ?? 0), 0)
+  }
+
   #isDone(): boolean {
     const leader = this.#leader()
     if (this.#pending.size > 0 || leader === undefined) return false
