@@ -21,6 +21,7 @@ export type {
   UserInfo,
 } from '../wire/frames/queries.ts'
 export type { Caller } from '../wire/frames/requests.ts'
+export type { KafkaFields } from '../wire/message/kafka-properties.ts'
 export type { Headers } from '../wire/message/message.ts'
 export type { LimitName, LimitUsage } from '../wire/model/cluster-limits.ts'
 export type { ConsumerGroupState, ConsumerGroupStats } from '../wire/model/consumer-group.ts'

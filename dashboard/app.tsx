@@ -12,6 +12,7 @@ import { Connections } from './pages/connections.tsx'
 import { DeadLetters } from './pages/dead-letters.tsx'
 import { ExchangePage } from './pages/exchange.tsx'
 import { Exchanges } from './pages/exchanges.tsx'
+import { FailedJobs } from './pages/failed-jobs.tsx'
 import { GroupPage } from './pages/group.tsx'
 import { Groups } from './pages/groups.tsx'
 import { Limits } from './pages/limits.tsx'
@@ -73,6 +74,7 @@ const pages: readonly Page[] = [
   { path: 'nodes', title: 'Nodes', needs: ['observe'], View: Nodes },
   { path: 'limits', title: 'Limits', needs: ['observe'], View: Limits },
   { path: 'users', title: 'Users', needs: ['admin'], View: Users, One: UserPage },
+  { path: 'failed-jobs', title: 'Failed jobs', needs: [], View: FailedJobs },
   { path: 'messages', title: 'Message', needs: [], View: MessagePage },
 ]
 

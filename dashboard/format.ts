@@ -31,6 +31,21 @@ export function duration(ms: number | undefined): string {
   return parts(ms, DAY, 'd', HOUR, 'h')
 }
 
+/** Formats a duration that somebody has set, without rounding, such as `10 min 30 s`. */
+export function exactDuration(ms: number): string {
+  const units = [
+    [DAY, 'd'],
+    [HOUR, 'h'],
+    [MINUTE, 'min'],
+    [SECOND, 's'],
+    [1, 'ms'],
+  ] as const
+  const amounts = units.map(
+    ([size, name], i) => [Math.floor((ms % (units[i - 1]?.[0] ?? Infinity)) / size), name] as const,
+  )
+  return amounts.flatMap(([amount, name]) => (amount === 0 ? [] : `${count(amount)} ${name}`)).join(' ') || '0 s'
+}
+
 /** Formats a latency in milliseconds, whatever its size, with one decimal place below 100. */
 export function latency(ms: number | undefined): string {
   return ms === undefined ? '–' : `${(ms >= 100 ? whole : tenths).format(ms)} ms`
@@ -43,6 +58,7 @@ function parts(ms: number, large: number, largeName: string, small: number, smal
 
 export function bytes(value: number | undefined): string {
   if (value === undefined) return '–'
+  if (value === 1) return '1 byte'
   const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
   let unit = 0
   let left = value

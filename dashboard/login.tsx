@@ -1,11 +1,11 @@
 /** The login form, which also asks for the user if several trust a token. */
 import { useState } from 'preact/hooks'
-import { type Credentials, SEVERAL_USERS } from './session.ts'
+import type { Credentials, Rejection } from './session.ts'
 import { useTitle } from './title.ts'
 
 interface LoginProps {
   /** Why the last login failed. */
-  readonly rejection: string | undefined
+  readonly rejection: Rejection
   /** The credentials of that login. */
   readonly credentials: Credentials | undefined
   readonly logIn: (credentials: Credentials) => void
@@ -19,7 +19,7 @@ export function Login({ rejection, credentials, logIn }: LoginProps) {
     event.preventDefault()
     logIn(user === '' ? { token: secret } : { user, password: secret })
   }
-  const choices = SEVERAL_USERS.exec(rejection ?? '')?.[1]?.split(', ')
+  const choices = rejection.users
   return (
     <form class="login" onSubmit={submit}>
       <h1>meshmq</h1>
@@ -48,9 +48,9 @@ export function Login({ rejection, credentials, logIn }: LoginProps) {
           onInput={({ currentTarget }) => setSecret(currentTarget.value)}
         />
       </label>
-      {rejection !== undefined && choices === undefined && (
+      {rejection.reason !== 'no-credentials' && choices === undefined && (
         <p class="notice bad" role="alert">
-          {rejection}
+          {rejection.message}
         </p>
       )}
       <button type="submit" class="main">

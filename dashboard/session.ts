@@ -1,7 +1,9 @@
 /** The connection of this tab to the node that it was loaded from. */
+
 import { createContext } from 'preact'
 import { useCallback, useContext, useEffect, useState } from 'preact/hooks'
 import { type Client, connect, MeshError } from '../client/browser.ts'
+import type { LoginRefusal } from '../wire/model/permissions/login-refusal.ts'
 import { refreshPage } from './poll.ts'
 import { allowReload, isProxyRefusal, proxyNeedsLogin, reloadOnce } from './proxy.ts'
 
@@ -15,10 +17,14 @@ export interface Credentials {
   readonly password?: string
 }
 
+export interface Rejection extends LoginRefusal {
+  readonly message: string
+}
+
 export type Phase =
   | { readonly type: 'connecting' }
   /** The node requires a login. */
-  | { readonly type: 'login'; readonly rejection: string | undefined }
+  | { readonly type: 'login'; readonly rejection: Rejection }
   /** There is no session, for example because the cluster has no leader. */
   | { readonly type: 'down'; readonly error: Error }
   /** The client may be reconnecting, which the page learns from its unanswered requests. */
@@ -38,10 +44,6 @@ const RETRY_MS = 2_000
 const RECONNECT_MS_MAX = 1_000
 /** How long a dialog waits for the outcome of a command. It is enough for an election. */
 const COMMAND_MS = 10_000
-const EXPIRED = /the token has expired$/
-const NO_CREDENTIALS = /the cluster needs a token/
-/** The node lists the names at the end of its error. */
-export const SEVERAL_USERS = /^several users trust .*?: (.+)/
 
 export const ClientContext = createContext<Client | undefined>(undefined)
 
@@ -85,14 +87,13 @@ export async function fetchStatus(credentials: Credentials | undefined): Promise
 }
 
 /** Returns the node's reason for rejecting the credentials. Undefined if it accepts them, or does not answer. */
-async function rejectionOf(credentials: Credentials | undefined): Promise<string | undefined> {
+async function rejectionOf(credentials: Credentials | undefined): Promise<Rejection | undefined> {
   try {
     const response = await fetchStatus(credentials)
     if (response.status !== 401) return undefined
-    const { message } = (await response.json()).error
+    const rejection: Rejection = (await response.json()).error
     // A request with a proxy's token cannot name the user that was chosen.
-    const isChosen = credentials?.user !== undefined && authorizationOf(credentials).Authorization === undefined
-    return isChosen && SEVERAL_USERS.test(message) ? undefined : message
+    return rejection.users?.some((user) => user === credentials?.user) ? undefined : rejection
   } catch {
     return undefined
   }
@@ -125,7 +126,8 @@ class Connector {
     }
   }
 
-  async open(): Promise<void> {
+  /** `ending` is the refusal that has ended the previous session, which tells more than that of a new one. */
+  async open(ending?: MeshError): Promise<void> {
     const url = new URL('client', document.baseURI.replace(/^http/, 'ws'))
     url.hash = ''
     try {
@@ -141,9 +143,10 @@ class Connector {
       this.#client = client
       allowReload()
       this.#onPhase({ type: 'up', client })
+      ending = undefined
       await this.#follow(client)
     } catch (error) {
-      await this.#failed(error as Error)
+      await this.#failed(error as Error, ending)
     }
   }
 
@@ -153,9 +156,9 @@ class Connector {
     void this.#client?.close()
   }
 
-  /** Whether a proxy has passed a token that has expired. The next request through the proxy may get a new one. */
-  #isExpiredAtProxy({ message }: Error): boolean {
-    return (this.#credentials?.token ?? this.#credentials?.password) === undefined && EXPIRED.test(message)
+  /** Without typed credentials, a proxy may add a token. It may have a new one for the next request. */
+  get #isTyped(): boolean {
+    return (this.#credentials?.token ?? this.#credentials?.password) !== undefined
   }
 
   async #follow(client: Client): Promise<void> {
@@ -166,7 +169,7 @@ class Connector {
       else if (status.type === 'disconnected') {
         const { error } = status
         // The cluster no longer accepts this login, because its user was changed or removed.
-        if (error.code === 'Unauthorized' && !this.#isExpiredAtProxy(error)) throw error
+        if (error.code === 'Unauthorized' && this.#isTyped) throw error
         this.#timer = setTimeout(() => void this.#stillDisconnected(client, error), RETRY_MS)
       }
     }
@@ -179,7 +182,7 @@ class Connector {
     if (this.#isOver || this.#timer !== timer) return
     if (isRefused) {
       void client.close()
-      return this.open()
+      return this.open(error.code === 'Unauthorized' ? error : undefined)
     }
     this.#timer = setTimeout(() => void this.#stillDisconnected(client, error), RETRY_MS)
   }
@@ -189,13 +192,17 @@ class Connector {
     this.#timer = undefined
   }
 
-  async #failed(error: Error): Promise<void> {
+  async #failed(error: Error, ending: MeshError | undefined): Promise<void> {
     this.#cancelTimer()
     void this.#client?.close()
     if (error instanceof MeshError && error.code === 'Unauthorized') {
-      if (this.#isOver || (this.#isExpiredAtProxy(error) && reloadOnce())) return
+      // Only the answer over HTTP has the reason. A password is not tried again, since failed logins are throttled.
+      const rejection = this.#credentials?.password === undefined ? await rejectionOf(this.#credentials) : undefined
+      const mayBeRenewed = !this.#isTyped && (rejection === undefined || rejection.reason === 'expired')
+      if (this.#isOver || (mayBeRenewed && reloadOnce())) return
       // The node's address is removed from the start of the error message, since it is the page's own address.
-      return this.#askForLogin(error.message.replace(/^wss?:\S+ /, ''))
+      const message = (ending ?? error).message.replace(/^wss?:\S+ /, '')
+      return this.#askForLogin({ ...rejection, ...(ending && { reason: undefined }), message })
     }
     const needsLogin = await proxyNeedsLogin()
     // A node without a leader refuses all sessions without checking the credentials, so they are checked over HTTP.
@@ -207,9 +214,9 @@ class Connector {
     this.#timer = setTimeout(() => void this.open(), RETRY_MS)
   }
 
-  #askForLogin(rejection: string): void {
+  #askForLogin(rejection: Rejection): void {
     // Refused credentials are forgotten, since they would hide a proxy's token after a reload.
     sessionStorage.removeItem(KEY)
-    this.#onPhase({ type: 'login', rejection: NO_CREDENTIALS.test(rejection) ? undefined : rejection })
+    this.#onPhase({ type: 'login', rejection })
   }
 }

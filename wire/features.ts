@@ -9,6 +9,8 @@ export const featureVersions = {
   /** Leaders report the voters' clocks, so that TTLs count outages. */
   downtime: 10,
   pausedSchedules: 10,
+  /** The query that names the queues with dead letters. */
+  deadLetterQueues: 10,
   /** The settle outcome `claimed`, with which a blocked worker keeps its leases. */
   claimedDeliveries: 10,
   /** `configureQueue` can change a queue's `x-dead-letter-strategy`. */

@@ -31,7 +31,8 @@ export interface UserChanges {
   readonly password?: string | null | undefined
   /**
    * True lets Kafka clients use the new `password` with SCRAM. The cluster then also stores verifiers, from which a weak
-   * password is much cheaper to guess than from its hash. False removes them, and so does a new password without `scram`.
+   * password is much cheaper to guess than from its hash. False removes them. Default: a user's change of its own
+   * password keeps SCRAM, and any other new password removes the verifiers.
    */
   readonly scram?: boolean | undefined
   /**
@@ -159,8 +160,8 @@ export async function setUser(
     ['password', 'scram', 'tokens', 'accessKeys', 'trust', 'rights', 'denied', 'quotas'],
     'second',
   )
-  const { password, scram, tokens, accessKeys, trust, rights, denied, quotas } = changes ?? {}
-  if (flag('scram', scram, false) && typeof password !== 'string') {
+  const { password, tokens, accessKeys, trust, rights, denied, quotas } = changes ?? {}
+  if (flag('scram', changes?.scram, false) && typeof password !== 'string') {
     throw new MeshError(
       'Validation',
       'scram needs the password in the same call, since the cluster stores only its hash',
@@ -173,6 +174,7 @@ export async function setUser(
   await untilPlaceholdersApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
   await untilQuotasApply(session, [{ quotas }], settings.publishTimeoutMs, signal)
   await preventLockout(session, changes, signal)
+  const scram = changes?.scram ?? (typeof password === 'string' ? await ownScram(session, user, signal) : undefined)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : session.requests.query(what, { secret }, { signal })
   const digests: Record<string, string | null> = {}
@@ -189,6 +191,16 @@ export async function setUser(
     ...(denied !== undefined && { denied: defined(denied) }),
     ...(quotas !== undefined && { quotas: defined(quotas) }),
   })
+}
+
+/** True if the client acts as this user, and the user has SCRAM. */
+async function ownScram(
+  { requests }: Session,
+  user: string,
+  signal: AbortSignal | undefined,
+): Promise<true | undefined> {
+  const { login } = await requests.query('cluster', {}, { signal })
+  return (login?.user === user && login.hasScram) || undefined
 }
 
 export async function removeUser(

@@ -81,6 +81,11 @@ export abstract class LazyContent {
     return typeof ms === 'number' ? new Date(ms) : undefined
   }
 
+  /** A property that only an adapter sets. */
+  protected adapterProperty(name: string): unknown {
+    return (this.#read().properties as Readonly<Record<string, unknown>> | undefined)?.[name]
+  }
+
   /** Whether `headers` and the other properties can be decoded. The body stays encoded. */
   get areHeadersReadable(): boolean {
     try {

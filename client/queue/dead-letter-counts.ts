@@ -1,10 +1,10 @@
 /**
  * Finds dead letters in all queues. Settings alone do not show where they are: dead letters stay in their queue when
- * the setting `deadLetter` changes, or when the queue that they came from is deleted. So every queue with ready
- * messages is queried.
+ * the setting `deadLetter` changes, or when the queue that they came from is deleted.
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { featureVersions } from '../../wire/features.ts'
 import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { QueueFigures } from '../../wire/model/queue-stats.ts'
@@ -22,11 +22,10 @@ const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
 
 export async function countDeadLetters(session: Session, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
-  const queues = await listQueues(session, options)
-  const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
-  // Also query the dead-letter queues named in settings. A user may read its dead letters in a queue it cannot list.
-  const named = queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))
-  const names = [...new Set([DEAD_LETTERS, ...[...filled, ...named].sort()])]
+  const holders = session.machineVersion.isInForce(featureVersions.deadLetterQueues)
+    ? await session.requests.query('deadLetterQueues', { consistent: true }, options)
+    : await possibleHolders(session, options)
+  const names = [...new Set([DEAD_LETTERS, ...holders.sort()])]
   const counts: LocatedDeadLetterCount[] = []
   for (let at = 0; at < names.length; at += CONCURRENT_QUERIES_MAX) {
     const queries = names
@@ -53,6 +52,13 @@ export async function deadLetterCountsIn(
     if (error.code === 'NotFound' || isHidden) return []
     throw error
   }
+}
+
+async function possibleHolders(session: Session, options: CallOptions): Promise<string[]> {
+  const queues = await listQueues(session, options)
+  const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
+  // A user may read its dead letters in a queue that it cannot list.
+  return [...filled, ...queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))]
 }
 
 /** Lists the queues that the user may see, or only those with ready messages if one response cannot hold them all. */

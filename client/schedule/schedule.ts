@@ -94,7 +94,12 @@ export interface Schedule {
   /** Why the schedule does not publish as it should. Undefined if all is well. */
   readonly problem?: { readonly kind: ScheduleProblemKind; readonly message: string }
   /** The schedule's message. Only `client.getSchedule` returns it, and only to the schedule's owner or an admin. */
-  readonly message?: { readonly body: Body; readonly headers: Headers; readonly contentType: string | undefined }
+  readonly message?: {
+    readonly body: Body
+    readonly raw: Uint8Array
+    readonly headers: Headers
+    readonly contentType: string | undefined
+  }
 }
 
 const MESSAGE_FIELDS: readonly (keyof ScheduleMessage)[] = [
@@ -151,6 +156,11 @@ export function scheduleOf(
 }
 
 function contentOf(id: string, topic: string, base64: string): NonNullable<Schedule['message']> {
-  const { body, headers, contentType } = new RequestReplyMessage({ id, topic, wallMs: 0, bytes: fromBase64(base64) })
-  return { body, headers, contentType }
+  const { body, raw, headers, contentType } = new RequestReplyMessage({
+    id,
+    topic,
+    wallMs: 0,
+    bytes: fromBase64(base64),
+  })
+  return { body, raw, headers, contentType }
 }

@@ -1,6 +1,7 @@
 /** The messages that readers of a stream get. */
 
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import { type KafkaFields, kafkaFieldsOf } from '../../wire/message/kafka-properties.ts'
 import type { StreamPage } from '../../wire/model/stream.ts'
 import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
 import { encodeChecked } from '../message/encode.ts'
@@ -26,6 +27,8 @@ export interface StreamMessage<T = Body>
   readonly position: string
   /** If the message has reached the stream as a dead letter: its dead-letter records, newest first. */
   readonly deadLetters?: readonly DeadLetter[] | undefined
+  /** If a Kafka producer has written the message: the timestamp, the binary key and all headers of its record. */
+  readonly kafka?: KafkaFields | undefined
 }
 
 const NULL_MESSAGE = encodeChecked(null, undefined, undefined)
@@ -72,6 +75,10 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
 
   get deadLetters(): readonly DeadLetter[] | undefined {
     return this.#row.deaths && deadLettersOf(this.#row.deaths, this.#context.idPrefix)
+  }
+
+  get kafka(): KafkaFields | undefined {
+    return this.areHeadersReadable ? kafkaFieldsOf(this.adapterProperty('kafka'), this.#row.wallMs) : undefined
   }
 
   get timestamp(): Date {

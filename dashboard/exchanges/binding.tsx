@@ -1,7 +1,10 @@
 /** Bindings of exchanges: how they are shown, added and removed. */
+
+import type { Client } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import type { ExchangeBinding } from '../../wire/frames/control.ts'
 import { headersText } from '../../wire/message/header-text.ts'
+import type { ExchangeTarget } from '../../wire/model/exchange.ts'
 import { Action } from '../parts/action.tsx'
 import { LinesField, pairsIn, SelectField, TextField } from '../parts/fields.tsx'
 import { useMay } from '../permissions.ts'
@@ -64,11 +67,28 @@ export function Bind(props: BindProps) {
   )
 }
 
+export const BINDING_GONE = 'Nothing has changed: the binding was already gone.'
+
+/** A user may see a queue's bindings without their exchanges, so an exchange that is not listed proves nothing. */
+async function exists(
+  { admin }: Client,
+  { exchange, queue, toExchange, key, arguments: values }: ExchangeBinding,
+): Promise<boolean> {
+  const listed = (await admin.exchanges()).find((each) => each.exchange === exchange)
+  const isSame = (each: ExchangeTarget) =>
+    (each.queue ?? each.stream) === queue &&
+    each.toExchange === toExchange &&
+    each.key === key &&
+    each.arguments === values
+  return listed?.bindings.some(isSame) ?? true
+}
+
 export function Unbind({ binding }: { readonly binding: ExchangeBinding }) {
-  const raw = RawClient.of(useClient())
+  const client = useClient()
   const destination = binding.queue ?? binding.toExchange
   const unbind = async () => {
-    await raw.command({ type: 'unbindExchange', ...binding })
+    if (!(await exists(client, binding))) return BINDING_GONE
+    await RawClient.of(client).command({ type: 'unbindExchange', ...binding })
     return 'The binding is removed.'
   }
   if (!useMay()('configure', destination)) return null

@@ -9,13 +9,15 @@ import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
 export function DeclareExchange() {
-  const raw = RawClient.of(useClient())
+  const client = useClient()
   const hosts = useVirtualHosts()
   const declare = async (values: FormData) => {
     const exchange = fullNameIn(values)
     const alternate = textIn(values, 'alternate')
     const hashHeader = textIn(values, 'hashHeader')
-    await raw.command({
+    if ((await client.admin.exchanges()).some((each) => each.exchange === exchange))
+      throw new Error(`The exchange ${exchange} exists already.`)
+    await RawClient.of(client).command({
       type: 'declareExchange',
       exchange,
       kind: values.get('kind') as ExchangeKind,

@@ -4,8 +4,7 @@ import { count } from '../format.ts'
 import { BadgeList } from '../parts/badge-list.tsx'
 import type { Column } from '../parts/list.tsx'
 import { Time } from '../parts/time.tsx'
-import { linkTo } from '../route.ts'
-import { badgesOf, countOrDash, dateOf, groupLink } from './group-text.ts'
+import { badgesOf, countOrDash, dateOf, groupLink, lagText, streamLink } from './group-text.ts'
 
 export function groupColumns(showsStream: boolean): Column[] {
   return [
@@ -32,10 +31,10 @@ export function GroupRow({ group, showsStream }: { readonly group: GroupSummary;
       </td>
       {showsStream && (
         <td class="name">
-          <a href={linkTo('streams', group.stream)}>{group.stream}</a>
+          <a href={streamLink(group)}>{group.stream}</a>
         </td>
       )}
-      <td class="number">{count(group.lag)}</td>
+      <td class="number">{lagText(group)}</td>
       <td class="number minor">{countOrDash(group.inFlight)}</td>
       <td class="number minor">
         <Time at={dateOf(group.oldestMs)} />

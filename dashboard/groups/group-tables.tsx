@@ -5,7 +5,7 @@ import { type Column, List, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Nothing } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
 import { linkTo, type Route } from '../route.ts'
-import { countOrDash, dateOf, isStalled } from './group-text.ts'
+import { countOrDash, dateOf, isStalled, streamLink } from './group-text.ts'
 
 interface Props {
   readonly group: GroupDetails
@@ -71,7 +71,7 @@ export function Members({ group: { kind, members, memberList, partitions: all } 
             <td>{kind === 'redis' ? <Time at={dateOf(seenMs)} /> : (host ?? node ?? 'not connected')}</td>
             {partitions && <td class="name">{partitions.join(', ') || 'none'}</td>}
             <td class="number">
-              {countOrDash(inFlight ?? partitions?.reduce((sum, each) => sum + all[each]!.lag, 0))}
+              {countOrDash(inFlight ?? (partitions && lagIn(partitions.map((each) => all[each]!))))}
             </td>
           </tr>
         ))}
@@ -81,6 +81,11 @@ export function Members({ group: { kind, members, memberList, partitions: all } 
   )
 }
 
+function lagIn(partitions: readonly GroupPartition[]): number | undefined {
+  const isKnown = partitions.every(({ offset, first, next }) => offset !== undefined || first === next)
+  return isKnown ? partitions.reduce((sum, { lag }) => sum + lag, 0) : undefined
+}
+
 const deliveryColumns: readonly Column[] = [
   { label: 'Id' },
   { label: 'Member' },
@@ -88,7 +93,10 @@ const deliveryColumns: readonly Column[] = [
   { label: 'Delivered', isNumber: true },
 ]
 
-export function Deliveries({ group: { kind, stream, group, deliveries, memberList, inFlight = 0 } }: Props) {
+export function Deliveries({ group }: Props) {
+  const { kind, stream, deliveries, memberList, inFlight = 0 } = group
+  const linkOf = (id: string) =>
+    kind === 'sdk' ? linkTo('messages', id, { queue: `${stream}.${group.group}` }) : streamLink(group, { entry: id })
   const clients = new Map(memberList.map(({ id, client }) => [id, client]))
   return (
     <section aria-label="In flight">
@@ -98,7 +106,7 @@ export function Deliveries({ group: { kind, stream, group, deliveries, memberLis
           <tr key={id}>
             <td class="name">
               <code>
-                {kind === 'sdk' ? <a href={linkTo('messages', id, { queue: `${stream}.${group}` })}>{id}</a> : id}
+                <a href={linkOf(id)}>{id}</a>
               </code>
             </td>
             <td class="name">{clients.get(member) || member}</td>

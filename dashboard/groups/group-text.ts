@@ -3,7 +3,7 @@ import type { GroupKind, GroupName, GroupSummary } from '../../client/browser.ts
 import { STALLED_MS } from '../../wire/model/management/problems.ts'
 import { count, counted, duration } from '../format.ts'
 import type { Badge } from '../parts/badge-list.tsx'
-import { linkTo } from '../route.ts'
+import { linkTo, type Params } from '../route.ts'
 
 export const kindNames: Readonly<Record<GroupKind, string>> = { sdk: 'SDK', kafka: 'Kafka', redis: 'Redis' }
 
@@ -45,6 +45,15 @@ export function badgesOf(group: GroupSummary): Badge[] {
     badges.push({ text: `missed ${counted(missed, 'message')}`, title, isWarning: true })
   }
   return badges
+}
+
+/** Where a Kafka group has committed no offset, its lag depends on where its consumers start. */
+export function lagText({ lag, uncommitted }: GroupSummary): string {
+  return uncommitted === undefined ? count(lag) : `unknown, up to ${count(lag + uncommitted)}`
+}
+
+export function streamLink({ stream, inMemory }: GroupSummary, params?: Params): string {
+  return linkTo(inMemory ? 'redis' : 'streams', stream, params)
 }
 
 export function dateOf(ms: number | undefined): Date | undefined {

@@ -39,7 +39,7 @@ export function Seek({ group }: { readonly group: GroupDetails }) {
     await admin.seekGroup(group, positionOf(target, text), { dryRun })
   const run = async (values: FormData) => {
     const result = await seek(textIn(values, 'target')!, textIn(values, 'position') ?? '', false)
-    return `The lag has changed ${changeText(result)}.`
+    return `The lag has changed ${changeText(result, group)}.`
   }
   return (
     <Action
@@ -59,7 +59,7 @@ function SeekFields({ group, seek }: { readonly group: GroupDetails; readonly se
   const key = `${target} ${text}`
   const dryRun = () =>
     seek(target, text, true).then(
-      (result) => ({ key, isBad: false, text: `the lag would change ${changeText(result)}.` }),
+      (result) => ({ key, isBad: false, text: `the lag would change ${changeText(result, group)}.` }),
       (error: Error) => (isUnanswered(error) ? Promise.reject(error) : { key, isBad: true, text: error.message }),
     )
   const { value } = usePoll(dryRun, 3 * SECOND, key)
@@ -115,6 +115,6 @@ function positionOf(target: string, text: string): ReadFrom {
   return { offset: parts.map(Number) }
 }
 
-function changeText({ before, after }: SeekResult): string {
-  return `from ${count(before)} to ${counted(after, 'message')}`
+function changeText({ before, after }: SeekResult, { uncommitted }: GroupDetails): string {
+  return `${uncommitted === undefined ? `from ${count(before)} ` : ''}to ${counted(after, 'message')}`
 }

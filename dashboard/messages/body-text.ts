@@ -1,5 +1,8 @@
 /** Formats the body and the headers of a message as text. */
+
 import type { StoredMessage } from '../../client/browser.ts'
+import { mayLoseDigits } from '../../wire/values/json-digits.ts'
+import { counted } from '../format.ts'
 
 /** The most characters of a body that are shown. Longer texts would make the page slow. */
 const CHARS_MAX = 20_000
@@ -41,7 +44,7 @@ export function textOf(message: Content, indent: number): string {
   try {
     // `JSON.parse` rounds long numbers, such as 64-bit ids. Such a body is shown as it was sent.
     const sent = message.contentType?.includes('json') ? bytesText(message.raw) : ''
-    return /\d{16}/.test(sent) ? sent : valueText(message.body, indent)
+    return mayLoseDigits(sent) ? sent : valueText(message.body, indent)
   } catch (error) {
     return `${(error as Error).message}\n${bytesText(message.raw)}`
   }
@@ -61,5 +64,5 @@ function bytesText(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes)
   if (!/\uFFFD|[^\P{Control}\t\r\n]/u.test(text)) return text
   const shown = [...bytes.subarray(0, BYTES_SHOWN)].map((byte) => byte.toString(16).padStart(2, '0')).join(' ')
-  return `${bytes.length} bytes: ${shown}${bytes.length > BYTES_SHOWN ? ' …' : ''}`
+  return `${counted(bytes.length, 'byte')}: ${shown}${bytes.length > BYTES_SHOWN ? ' …' : ''}`
 }

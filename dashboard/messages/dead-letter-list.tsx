@@ -1,15 +1,15 @@
 /** Dead letters: their numbers by origin and reason with buttons to redrive them, and then the messages. */
 
 import { useState } from 'preact/hooks'
-import type { Client, LocatedDeadLetterCount, QueueStats } from '../../client/browser.ts'
-import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import { count, counted } from '../format.ts'
+import type { Client, LocatedDeadLetterCount } from '../../client/browser.ts'
+import { RawClient } from '../../client/raw/index.ts'
+import { count } from '../format.ts'
 import { unlessNotFound } from '../not-found.ts'
-import { Action } from '../parts/action.tsx'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
-import { useMay } from '../permissions.ts'
+import { useProtection } from '../parts/protection.tsx'
 import { linkTo, type Route } from '../route.ts'
-import { useClient } from '../session.ts'
+import { type Choice, DeadLetterActions, type Letter } from './dead-letter-actions.tsx'
+import { DeadLetterErrors } from './dead-letter-errors.tsx'
 import { DeadLetterMessages } from './dead-letter-messages.tsx'
 import type { Source } from './dead-letter-pages.ts'
 
@@ -21,13 +21,12 @@ const columns: readonly Column[] = [
   { label: '', isNumber: true },
 ]
 
-/** Counts the dead letters from this queue. Also checks the default dead-letter queue, as `deadLetter` can change. */
-export async function deadLettersFrom(client: Client, stats: QueueStats): Promise<LocatedDeadLetterCount[]> {
-  const { queue, deadLetter } = stats
-  const holders = new Set([...(typeof deadLetter === 'string' ? [deadLetter] : []), DEAD_LETTERS])
-  const lists = [...holders].map(async (deadLetterQueue) => {
+/** Counts the dead letters from this queue. They stay where they are when its setting `deadLetter` changes. */
+export async function deadLettersFrom(client: Client, origin: string): Promise<LocatedDeadLetterCount[]> {
+  const holders = await RawClient.of(client).query('deadLetterQueues', { origin, consistent: true })
+  const lists = holders.map(async (deadLetterQueue) => {
     const rows = (await unlessNotFound(client.queue(deadLetterQueue).deadLetterCounts())) ?? []
-    return rows.filter((row) => row.queue === queue).map((row) => ({ ...row, deadLetterQueue }))
+    return rows.filter((row) => row.queue === origin).map((row) => ({ ...row, deadLetterQueue }))
   })
   return (await Promise.all(lists)).flat()
 }
@@ -43,27 +42,28 @@ interface DeadLetterListProps {
 }
 
 export function DeadLetterList({ route, counts, origin, holder }: DeadLetterListProps) {
-  const client = useClient()
-  const may = useMay()
-  const [redrives, setRedrives] = useState(0)
+  const protectionOf = useProtection()
+  const [changes, setChanges] = useState(0)
   if (counts.length === 0) return null
   const params = Object.fromEntries(route.params)
   const { offset, limit, search } = listOptions(route, ['name'])
   const chosen = counts.find(
     (row) => row.deadLetterQueue === params.in && row.queue === params.origin && row.reason === params.reason,
   )
-  const holders = [...new Set(counts.map((row) => row.deadLetterQueue))]
   const sources = chosen ? sourcesOf([chosen], chosen.queue) : holder ? [{ queue: holder }] : sourcesOf(counts, origin)
-  const total = counts.reduce((sum, row) => sum + row.messages, 0)
-  const redrive = async (
-    queues: readonly string[],
-    filter: Partial<Pick<LocatedDeadLetterCount, 'queue' | 'reason'>>,
-  ) => {
-    let moved = 0
-    for (const queue of queues)
-      moved += await client.queue(queue).redrive({ origin: filter.queue, reason: filter.reason })
-    setRedrives((before) => before + 1)
-    return `${counted(moved, 'message')} redriven.`
+  const actions = (choice: Choice, subject?: string) => (
+    <DeadLetterActions
+      choice={choice}
+      subject={subject}
+      isProtected={(name) => protectionOf({ name }) !== undefined}
+      onEnd={() => setChanges((before) => before + 1)}
+    />
+  )
+  const listed = {
+    sources,
+    search,
+    revision: JSON.stringify(counts),
+    actions: (letters: readonly Letter[], subject?: string) => actions({ letters }, subject),
   }
   const linkOf = (row: LocatedDeadLetterCount) =>
     linkTo(route.page, route.name, {
@@ -87,38 +87,25 @@ export function DeadLetterList({ route, counts, origin, holder }: DeadLetterList
               <a href={linkTo('queues', row.deadLetterQueue)}>{row.deadLetterQueue}</a>
             </td>
             <td class="number">{count(row.messages)}</td>
-            <td class="number">
-              {may('write', row.queue) && (
-                <Action
-                  label="Redrive"
-                  question={`Moves ${counted(row.messages, 'dead letter')} (${row.reason}) back to the queue ${row.queue}.`}
-                  run={() => redrive([row.deadLetterQueue], row)}
-                />
-              )}
-            </td>
+            <td class="number">{actions({ groups: [row] })}</td>
           </tr>
         ))}
       </Table>
       <Pager route={route} offset={offset} total={counts.length} />
       <div class="title">
-        <h2>{chosen === undefined ? 'Newest first' : `From ${chosen.queue}, ${chosen.reason}`}</h2>
+        <h2>{chosen === undefined ? 'By error' : `From ${chosen.queue}, ${chosen.reason}`}</h2>
         <Search route={route} label="Search errors and messages" />
         <p class="buttons">
-          {counts.length > 1 && search === '' && may('write', origin) && (
-            <Action
-              label="Redrive all"
-              question={`Moves ${counted(total, 'dead letter')} back to the queues that they came from.`}
-              run={() => redrive(holders, { queue: origin })}
-            />
-          )}
+          {counts.length > 1 &&
+            search === '' &&
+            actions({ groups: chosen ? [chosen] : counts }, chosen ? 'these' : 'all')}
         </p>
       </div>
-      <DeadLetterMessages
-        key={JSON.stringify([search, redrives, chosen && sources])}
-        sources={sources}
-        search={search}
-        revision={JSON.stringify(counts)}
-      />
+      <div key={JSON.stringify([search, changes, chosen && sources])}>
+        <DeadLetterErrors {...listed} />
+        <h2>Newest first</h2>
+        <DeadLetterMessages {...listed} />
+      </div>
     </>
   )
 }

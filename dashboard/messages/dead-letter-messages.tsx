@@ -1,14 +1,16 @@
 /** The list of dead letters, newest first, with the redrive of a selection. */
+
+import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Client } from '../../client/browser.ts'
 import { count, counted } from '../format.ts'
-import { Action } from '../parts/action.tsx'
 import { type Column, Table } from '../parts/list.tsx'
 import { Failure } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
 import { useMay } from '../permissions.ts'
+import { isUnanswered, SECOND, useStaleness } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
+import { type Letter, letterOf } from './dead-letter-actions.tsx'
 import { type DeadLetterPage, type DeadLetterRow, deadLetterPages, type Source, timeOf } from './dead-letter-pages.ts'
 import { MessageActions, originOf } from './message-actions.tsx'
 import { deathOf, Excerpt } from './message-list.tsx'
@@ -21,23 +23,26 @@ const columns: readonly Column[] = [
   { label: '', isNumber: true },
 ]
 
-interface DeadLetterMessagesProps {
+export interface DeadLetterViewProps {
   readonly sources: readonly Source[]
   readonly search: string
   /** A value that changes whenever the counts of dead letters change. */
   readonly revision: string
+  /** Renders the buttons for these dead letters. */
+  readonly actions: (letters: readonly Letter[], subject?: string) => ComponentChildren
 }
 
 /** A row's key includes the origin: a message that failed in several queues has several dead letters with one id. */
 const keyOf = ({ queue, message }: DeadLetterRow): string => JSON.stringify([queue, message.id, originOf(message)])
 
 /** Lists the dead letters of `sources`. Give the component a new Preact `key` when the search or filter changes. */
-export function DeadLetterMessages({ sources, search, revision }: DeadLetterMessagesProps) {
-  const client = useClient()
+export function DeadLetterMessages({ sources, search, revision, actions }: DeadLetterViewProps) {
   const may = useMay()
   const { page, error, isFirst, restart, older, drop } = usePages(sources, search)
   const [selection, setSelection] = useState<readonly string[]>([])
-  const selectable = page.rows.filter(({ message }) => message.isDeadLetter && may('write', originOf(message)))
+  const selectable = page.rows.filter(
+    ({ message }) => message.isDeadLetter && (may('write', originOf(message)) || may('configure', originOf(message))),
+  )
   const selected = selectable.filter((row) => selection.includes(keyOf(row)))
   // Refresh the list automatically only on its first page, and not while the user selects rows or searches.
   const isLive = isFirst && search === '' && selected.length === 0 && page.state !== 'running'
@@ -47,6 +52,11 @@ export function DeadLetterMessages({ sources, search, revision }: DeadLetterMess
     shownRevision.current = revision
     restart()
   }, [revision, isLive])
+  const isStale = useStaleness() !== undefined
+  useEffect(() => {
+    const timer = isUnanswered(error) ? setTimeout(restart, SECOND) : undefined
+    return () => clearTimeout(timer)
+  }, [error])
   const changed = (rows: readonly DeadLetterRow[]): void => {
     const keys = rows.map(keyOf)
     drop(keys)
@@ -58,7 +68,7 @@ export function DeadLetterMessages({ sources, search, revision }: DeadLetterMess
   const isAll = selected.length === selectable.length
   return (
     <div class="messages dead-letters" aria-busy={page.state === 'running' && search === '' && !error}>
-      <Failure error={error} />
+      <Failure error={isStale && isUnanswered(error) ? undefined : error} />
       {search !== '' && !error && (
         <p role="status">
           {`Searched ${counted(page.searched, 'message')}. `}
@@ -74,14 +84,7 @@ export function DeadLetterMessages({ sources, search, revision }: DeadLetterMess
           <button type="button" onClick={() => setSelection(isAll ? [] : selectable.map(keyOf))}>
             {isAll ? 'Select none' : 'Select this page'}
           </button>
-          {selected.length > 0 && (
-            <Action
-              label={`Redrive ${selected.length} selected`}
-              isMain
-              question={`Moves ${counted(selected.length, 'dead letter')} back to the queues that they came from.`}
-              run={() => redrive(client, selected, changed)}
-            />
-          )}
+          {selected.length > 0 && actions(selected.map(letterOf), `${selected.length} selected`)}
         </p>
       )}
       <Table columns={columns}>
@@ -177,23 +180,4 @@ function usePages(sources: readonly Source[], search: string) {
     /** Hides rows whose messages have left their queue. */
     drop: (keys: readonly string[]) => setDropped((all) => [...all, ...keys]),
   }
-}
-
-/** Redrives the rows per queue and origin, so that copies from other origins stay. Resolves with a result text. */
-async function redrive(
-  client: Client,
-  rows: readonly DeadLetterRow[],
-  onMoved: (rows: readonly DeadLetterRow[]) => void,
-): Promise<string> {
-  let moved = 0
-  for (let left = rows; left.length > 0; ) {
-    const [queue, origin] = [left[0]!.queue, originOf(left[0]!.message)]
-    const batch = left.filter((row) => row.queue === queue && originOf(row.message) === origin)
-    const done = await client.queue(queue).redrive({ ids: batch.map(({ message }) => message.id), origin })
-    if (done > 0) onMoved(batch)
-    moved += done
-    left = left.filter((row) => !batch.includes(row))
-  }
-  const rest = moved < rows.length ? ' The others are no longer there, or their queues do not exist.' : ''
-  return `${counted(moved, 'message')} redriven.${rest}`
 }

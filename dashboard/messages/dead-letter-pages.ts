@@ -29,13 +29,12 @@ export interface DeadLetterPage {
   readonly state: 'running' | 'paused' | 'ended'
 }
 
-/** Yields the pages of the messages that contain the text, and the progress of each page. */
-export async function* deadLetterPages(
+/** Yields the messages of all sources, the newest first. */
+export function readDeadLetters(
   client: Client,
   sources: readonly Source[],
-  text: string,
   signal: AbortSignal,
-): AsyncGenerator<DeadLetterPage, void> {
+): AsyncGenerator<DeadLetterRow, void> {
   let forbidden = 0
   async function* list({ queue, ...filter }: Source): AsyncGenerator<DeadLetterRow> {
     let after: string | undefined
@@ -52,18 +51,31 @@ export async function* deadLetterPages(
       if (code === 'Forbidden' ? ++forbidden === sources.length : code !== 'NotFound') throw error
     }
   }
+  return merge(sources.map(list), (a, b) => timeOf(b).getTime() - timeOf(a).getTime())
+}
+
+export function isMatch({ message }: DeadLetterRow, text: string): boolean {
+  const { queue, reason, error, errorName } = deathOf(message) ?? {}
+  const failure = errorName === undefined ? error : `${errorName}: ${error}`
+  return contains(message, text, [message.id, message.dedupId, message.topic, queue, reason, failure])
+}
+
+/** Yields the pages of the messages that contain the text, and the progress of each page. */
+export async function* deadLetterPages(
+  client: Client,
+  sources: readonly Source[],
+  text: string,
+  signal: AbortSignal,
+): AsyncGenerator<DeadLetterPage, void> {
   let [rows, searched, read, bytes] = [[] as DeadLetterRow[], 0, 0, 0]
-  for await (const row of merge(sources.map(list), (a, b) => timeOf(b).getTime() - timeOf(a).getTime())) {
+  for await (const row of readDeadLetters(client, sources, signal)) {
     if (rows.length === PAGE_ROWS || read === MESSAGES_MAX || bytes >= BYTES_MAX) {
       yield { rows, searched, state: 'paused' }
       rows = []
       read = bytes = 0
     }
-    const { message } = row
-    const { queue, reason, error } = deathOf(message) ?? {}
-    if (contains(message, text, [message.id, message.dedupId, message.topic, queue, reason, error]))
-      rows = [...rows, row]
-    bytes += sizeOf(message)
+    if (isMatch(row, text)) rows = [...rows, row]
+    bytes += sizeOf(row.message)
     read++
     if (++searched % PROGRESS_MESSAGES === 0) yield { rows, searched, state: 'running' }
   }

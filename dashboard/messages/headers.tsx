@@ -2,11 +2,11 @@
 import { Detail } from '../parts/details.tsx'
 import { valueText } from './body-text.ts'
 
-export function HeaderList({ headers }: { readonly headers: Readonly<Record<string, unknown>> }) {
+export function HeaderList({ headers }: { readonly headers: readonly (readonly [string, unknown])[] }) {
   return (
     <dl class="details">
-      {Object.entries(headers).map(([name, value]) => (
-        <Detail key={name} label={name}>
+      {headers.map(([name, value], i) => (
+        <Detail key={i} label={name}>
           {valueText(value)}
         </Detail>
       ))}

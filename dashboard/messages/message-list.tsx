@@ -1,9 +1,11 @@
 /** The messages of a queue in one state, a page at a time, each with its actions. */
+
 import type { ListedMessage } from '../../client/browser.ts'
 import { count } from '../format.ts'
 import { type Column, CursorPager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
+import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
@@ -35,7 +37,13 @@ export function MessageList({ route, queue, state }: MessageListProps) {
   const after = route.params.get('after') ?? undefined
   const options = { state, after, max: PAGE_ROWS }
   const key = JSON.stringify([queue, options])
-  const poll = usePoll(async () => ({ key, ...(await client.queue(queue).list(options)) }), 2 * SECOND, key)
+  const may = useMay()
+  const load = async () => {
+    const list = state === 'ready' && may('read', queue) ? await client.admin.redisKey(queue, { limit: 1 }) : undefined
+    const newestFirst = list?.isNewestFirst
+    return { key, newestFirst, ...(await client.queue(queue).list({ ...options, newestFirst })) }
+  }
+  const poll = usePoll(load, 2 * SECOND, key)
   // The previous list stays on screen until the requested one arrives. Its rows must not offer actions meanwhile, since
   // they may belong to another queue.
   const isCurrent = poll.value?.key === key
@@ -53,6 +61,9 @@ export function MessageList({ route, queue, state }: MessageListProps) {
       <Failure error={poll.error} />
       {messages?.length === 0 && (
         <Nothing>{`No ${after === undefined ? '' : 'further '}messages are ${state.replace('-', ' ')}.`}</Nothing>
+      )}
+      {poll.value?.newestFirst && (
+        <p class="quiet">The newest first, as LRANGE lists them. Consumers get the last one first.</p>
       )}
       <Table columns={columns}>
         {messages?.map((message) => (

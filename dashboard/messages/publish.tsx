@@ -1,5 +1,5 @@
 /** The actions that publish one message: on a topic, to a queue, or to an exchange. */
-import type { PubAck, PublishOptions } from '../../client/browser.ts'
+import type { Exchange, PubAck, PublishOptions } from '../../client/browser.ts'
 import { encodeChecked } from '../../client/message/encode.ts'
 import { attributesOf } from '../../client/publish/publish-options.ts'
 import { RawClient } from '../../client/raw/index.ts'
@@ -66,10 +66,11 @@ export function SendToQueue({ queue }: { readonly queue: string }) {
   )
 }
 
-export function PublishToExchange({ exchange }: { readonly exchange: string }) {
+export function PublishToExchange({ exchange: { exchange, delayed } }: { readonly exchange: Exchange }) {
   const raw = RawClient.of(useClient())
   const publish = async (values: FormData) => {
-    const { body, options } = messageIn(values)
+    const { body, options: typed } = messageIn(values)
+    const options = delayed ? withDelay(typed) : typed
     const headers = headersText(options.headers ?? {})
     const destination = exchangeDestination({ exchange, keys: [String(values.get('routingKey'))], headers })
     checkDestination(destination)
@@ -90,6 +91,14 @@ export function PublishToExchange({ exchange }: { readonly exchange: string }) {
       run={publish}
     />
   )
+}
+
+/** Treats the header `x-delay` as AMQP's publishers expect. Consumers get it negated. */
+function withDelay(options: PublishOptions): PublishOptions {
+  const delayMs = Math.trunc(Number(options.headers?.['x-delay']))
+  if (!(delayMs > 0)) return options
+  if (options.delayMs !== undefined) throw new Error('Give either a delay or the header x-delay.')
+  return { ...options, delayMs, headers: { ...options.headers, 'x-delay': -delayMs } }
 }
 
 export function published({ id }: PubAck) {

@@ -45,7 +45,7 @@ export function ExchangePage({ route }: PageProps) {
             <VirtualHostBadge name={name} />
             <ExchangeBadges exchange={exchange} />
             <p class="buttons">
-              {!exchange.internal && <PublishToExchange exchange={name} />}
+              {!exchange.internal && <PublishToExchange exchange={exchange} />}
               {may('configure') && <Bind exchange={name} />}
               {may('configure', name) && !isBuiltIn(name) && <DeleteExchange exchange={exchange} />}
             </p>

@@ -3,13 +3,13 @@
 import type { GroupKind } from '../../client/browser.ts'
 import { count, duration } from '../format.ts'
 import { Deliveries, Members, Partitions } from '../groups/group-tables.tsx'
-import { badgesOf, countOrDash, isStalled, stallText } from '../groups/group-text.ts'
+import { badgesOf, countOrDash, isStalled, lagText, stallText, streamLink } from '../groups/group-text.ts'
 import { Seek } from '../groups/seek.tsx'
 import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
 import { BadgeList } from '../parts/badge-list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { ProtectedBadge, useProtection } from '../parts/protection.tsx'
+import { ProtectedBadge, ProtectionNote, useProtection } from '../parts/protection.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
@@ -35,12 +35,13 @@ export function GroupPage({ route }: PageProps) {
         <ProtectedBadge pattern={group && !group.inMemory ? pattern : undefined} />
         <p class="buttons">{group && <Seek group={group} />}</p>
       </div>
+      <ProtectionNote pattern={group && !group.inMemory ? pattern : undefined} />
       {isNotFound(error) ? <Nothing>There is no such group.</Nothing> : <Failure error={error} />}
       {group && (
         <>
           {isStalled(group) && <p class="notice bad">{stallText(group)}</p>}
           <p class="name">
-            The group reads the stream <a href={linkTo(group.inMemory ? 'redis' : 'streams', stream)}>{stream}</a>.{' '}
+            The group reads the stream <a href={streamLink(group)}>{stream}</a>.{' '}
             {group.kind === 'sdk' && (
               <>
                 Its retries, dead letters and settings are in{' '}
@@ -50,7 +51,7 @@ export function GroupPage({ route }: PageProps) {
           </p>
           <Stats
             stats={[
-              { label: 'Lag', value: count(group.lag) },
+              { label: 'Lag', value: lagText(group) },
               { label: 'In flight', value: countOrDash(group.inFlight) },
               { label: 'Oldest', value: duration(group.oldestMs && Math.max(0, Date.now() - group.oldestMs)) },
               { label: 'No progress for', value: duration(group.stalledMs) },

@@ -3,7 +3,7 @@
 import type { LimitUsage } from '../../client/browser.ts'
 import { bytes, count, duration } from '../format.ts'
 import { Action } from '../parts/action.tsx'
-import { NumberField } from '../parts/fields.tsx'
+import { NumberField, numberIn } from '../parts/fields.tsx'
 import { type Column, Table } from '../parts/list.tsx'
 import { Failure } from '../parts/notice.tsx'
 import { useMay } from '../permissions.ts'
@@ -68,14 +68,14 @@ function ChangeLimit({ usage }: { readonly usage: LimitUsage }) {
   const { admin } = useClient()
   const { name, unit, limit, byDefault, highest } = usage
   const change = async (values: FormData) => {
-    const value = values.get('value')
-    await admin.setLimit(name, value === '' ? null : Number(value))
-    return `The limit ${name} is changed.`
+    const value = numberIn(values, 'value')
+    await admin.setLimit(name, value ?? null)
+    return `The limit ${name} is now ${formats[unit](value ?? byDefault)}.`
   }
   return (
     <Action
       label="Change"
-      question={`Sets ${name} to at most ${formats[unit](highest)}. A value below the present use removes nothing.`}
+      question={`Changes ${name}. The highest possible limit is ${formats[unit](highest)}, and an empty field restores the default. A value below the present use removes nothing.`}
       fields={<NumberField label={fieldLabels[unit]} name="value" value={limit} placeholder={`${byDefault}`} />}
       run={change}
     />

@@ -14,6 +14,7 @@ import { Detail } from '../parts/details.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
+import { JobTable, resultsOf } from '../queues/jobs.tsx'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
@@ -33,7 +34,7 @@ export function MessagePage({ route }: PageProps) {
   const id = route.name ?? ''
   const wanted = Object.fromEntries(route.params)
   const { value, error } = usePoll(() => load(client, id, wanted), 2 * SECOND, JSON.stringify(wanted))
-  const { found, copy, message, refusal } = value ?? {}
+  const { found, copy, message, refusal, results = [] } = value ?? {}
   return (
     <>
       <div class="title">
@@ -44,9 +45,17 @@ export function MessagePage({ route }: PageProps) {
       </div>
       <Failure error={error ?? refusal} />
       {value === undefined && error === undefined && <Nothing>Searching…</Nothing>}
-      {found !== undefined && message === undefined && refusal === undefined && (
+      {found !== undefined && message === undefined && refusal === undefined && results.length === 0 && (
         <Nothing>{absences[found.state]}</Nothing>
       )}
+      {results.map(({ queue, job }) => (
+        <section key={queue}>
+          <h2>
+            Result in <a href={linkTo('queues', queue, { tab: 'results' })}>{queue}</a>
+          </h2>
+          <JobTable jobs={[job]} />
+        </section>
+      ))}
       {copy !== undefined && (
         <dl class="details">
           <Detail label="State">
@@ -86,8 +95,9 @@ async function load(client: Client, id: string, wanted: { readonly queue?: strin
     copies.find(({ queue }) => queue === wanted.origin) ??
     copies.find((each) => each.isDeadLetter) ??
     copies[0]
+  if (copy === undefined) return { found, results: await resultsOf(client, id) }
   try {
-    return { found, copy, message: copy && (await client.queue(copy.queue).get(id, { origin: originOf(copy) })) }
+    return { found, copy, message: await client.queue(copy.queue).get(id, { origin: originOf(copy) }) }
   } catch (error) {
     // The permission `observe` is enough to see where a message is, but not to read it.
     if (error instanceof MeshError && error.code === 'Forbidden') return { found, copy, refusal: error }
@@ -143,7 +153,7 @@ function Content({ queue, message }: { readonly queue: string; readonly message:
         <section>
           <h2>Headers</h2>
           {Object.keys(message.headers).length === 0 && <span class="quiet">None.</span>}
-          <HeaderList headers={message.headers} />
+          <HeaderList headers={Object.entries(message.headers)} />
         </section>
       </div>
     </>

@@ -9,7 +9,7 @@ import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
 import { HistoryCharts } from '../parts/history-charts.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { ProtectedBadge, useProtection } from '../parts/protection.tsx'
+import { ProtectedBadge, ProtectionNote, useProtection } from '../parts/protection.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { openTab, Tabs } from '../parts/tabs.tsx'
 import { VirtualHostBadge } from '../parts/virtual-host.tsx'
@@ -42,6 +42,7 @@ export function QueuePage({ route }: PageProps) {
         )}
         {stats !== undefined && <QueueActions queue={stats} isProtected={pattern !== undefined} />}
       </div>
+      <ProtectionNote pattern={stats && pattern} />
       {isNotFound(error) ? <Nothing>There is no such queue.</Nothing> : <Failure error={error} />}
       {stats !== undefined && (
         <div class="queue">
@@ -84,7 +85,7 @@ interface QueueTabsProps {
 function QueueTabs({ route, queue: stats }: QueueTabsProps) {
   const client = useClient()
   const { queue, ready, delayed, unsettled, consumers, bindings, boundTo = [] } = stats
-  const own = usePoll(() => deadLettersFrom(client, stats), 2 * SECOND)
+  const own = usePoll(() => deadLettersFrom(client, queue), 2 * SECOND)
   const held = usePoll(() => client.queue(queue).deadLetterCounts(), 2 * SECOND)
   const messages = { route, queue }
   const heldHere = (held.value ?? []).map((row) => ({ ...row, deadLetterQueue: queue }))

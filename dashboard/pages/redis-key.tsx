@@ -1,6 +1,9 @@
 /** One Redis key, with a page of its content. */
+
 import type { RedisElement, RedisKeyContent } from '../../client/browser.ts'
-import { bytes, count, duration } from '../format.ts'
+import { RawClient } from '../../client/raw/index.ts'
+import { isJob, timeOfJobField, tracesOfJobField } from '../../wire/frameworks/bullmq.ts'
+import { bytes, count, duration, moment } from '../format.ts'
 import { TaskOr, useTask } from '../messages/task.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
@@ -14,12 +17,20 @@ import { useClient } from '../session.ts'
 const labels: Readonly<Record<string, string>> = { hash: 'Field', list: 'Index', zset: 'Score', stream: 'Id' }
 
 export function RedisKeyPage({ route }: PageProps) {
-  const { admin } = useClient()
+  const client = useClient()
   const name = route.name!
   const after = route.params.get('after') ?? ''
-  const offset = /^\d{1,15}$/.test(after) ? Number(after) : 0
-  const load = async () => ({ offset, key: await admin.redisKey(name, { offset }) })
-  const { value, error } = usePoll(load, 3 * SECOND, after)
+  const entryId = route.params.get('entry')
+  const load = async () => {
+    const isAtEntry = after === '' && entryId !== null
+    const offset = isAtEntry
+      ? await RawClient.of(client).query('entryOffset', { name, entryId })
+      : /^\d{1,15}$/.test(after)
+        ? Number(after)
+        : 0
+    return { after, key: await client.admin.redisKey(name, { offset }) }
+  }
+  const { value, error } = usePoll(load, 3 * SECOND, `${after} ${entryId}`)
   const key = value?.key
   return (
     <>
@@ -37,11 +48,19 @@ export function RedisKeyPage({ route }: PageProps) {
             <Detail label="Size">{key.bytes !== undefined && bytes(key.bytes)}</Detail>
             <Detail label="TTL">{key.ttlMs === undefined ? 'none' : duration(key.ttlMs)}</Detail>
           </dl>
-          <h2>Content</h2>
+          <h2>
+            Content
+            {entryId !== null && after === '' && (
+              <>
+                {' '}
+                from {entryId} on. <a href={linkTo('redis', name)}>Show all</a>
+              </>
+            )}
+          </h2>
           <Content content={key} />
           <CursorPager
             route={route}
-            next={value?.offset === offset ? key.next?.toString() : undefined}
+            next={value?.after === after ? key.next?.toString() : undefined}
             label="Pages of the content"
           />
         </>
@@ -54,15 +73,26 @@ function Content({ content: { name, type = 'string', form, elements } }: { reado
   if (form === 'queue' || form === 'stream') return <a href={linkTo(`${form}s`, name)}>Open the {form}</a>
   if (type === 'string') return <pre>{elements[0]?.value}</pre>
   const label = labels[type]
+  const textOf =
+    type === 'hash' && isJob(elements.map((element) => element.label))
+      ? jobFieldText
+      : ({ value }: RedisElement) => value
   return (
     <div class="elements">
       <Table columns={[...(label === undefined ? [] : [{ label }]), { label: 'Value' }]}>
         {elements.map((element, i) => (
-          <Row key={i} name={name} element={element} />
+          <Row key={i} name={name} element={{ ...element, value: textOf(element) }} />
         ))}
       </Table>
     </div>
   )
+}
+
+function jobFieldText({ label, value }: RedisElement): string {
+  const ms = timeOfJobField(label, value)
+  return ms === undefined
+    ? (tracesOfJobField(label, value)?.join('\n\n') ?? value)
+    : `${moment(new Date(ms))} (${value})`
 }
 
 function Row({ name, element }: { readonly name: string; readonly element: RedisElement }) {

@@ -1,8 +1,8 @@
 /** One schedule: its rule, runs and message, and the actions on it. */
 
 import type { Schedule } from '../../client/browser.ts'
-import { count, duration, moment, relative } from '../format.ts'
-import { valueText } from '../messages/body-text.ts'
+import { count, exactDuration, moment, relative } from '../format.ts'
+import { bodyText } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
@@ -55,13 +55,13 @@ function Details({ schedule }: { readonly schedule: Schedule }) {
         <Detail label="Missed runs">{missedLabels[missed]}</Detail>
         <Detail label="Owner">{owner || undefined}</Detail>
         <Detail label="Priority">{priority}</Detail>
-        <Detail label="TTL">{ttlMs !== undefined && duration(ttlMs)}</Detail>
+        <Detail label="TTL">{ttlMs !== undefined && exactDuration(ttlMs)}</Detail>
       </dl>
       {message !== undefined && (
         <>
           <h2>Message</h2>
-          <HeaderList headers={message.headers} />
-          <pre>{valueText(message.body, 2)}</pre>
+          <HeaderList headers={Object.entries(message.headers)} />
+          <pre>{bodyText(message)}</pre>
         </>
       )}
     </>

@@ -1,6 +1,7 @@
 /** One stream: its stats and settings, its partitions, its messages, and its deletion. */
 
 import type { StreamStats } from '../../client/browser.ts'
+import { VALUE_STORE } from '../../wire/model/names.ts'
 import { policyText } from '../../wire/model/policies/policy.ts'
 import { bytes, count, counted } from '../format.ts'
 import { isNotFound } from '../not-found.ts'
@@ -9,7 +10,7 @@ import { Action } from '../parts/action.tsx'
 import { Detail } from '../parts/details.tsx'
 import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { ProtectedBadge, useProtection } from '../parts/protection.tsx'
+import { ProtectedBadge, ProtectionNote, useProtection } from '../parts/protection.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { Time } from '../parts/time.tsx'
 import { UseWarning } from '../parts/use-warning.tsx'
@@ -51,12 +52,19 @@ export function StreamPage({ route }: PageProps) {
         <h1>{name}</h1>
         <ProtectedBadge pattern={stats && pattern} />
         <p class="buttons">
-          {stats !== undefined && pattern === undefined && (may('manage') || may('delete stream', stats.stream)) && (
-            <DeleteStream stream={stats} />
-          )}
+          {stats !== undefined &&
+            pattern === undefined &&
+            name !== VALUE_STORE &&
+            (may('manage') || may('delete stream', stats.stream)) && <DeleteStream stream={stats} />}
         </p>
       </div>
+      <ProtectionNote pattern={stats && pattern} />
       {isNotFound(error) ? <Nothing>There is no such stream.</Nothing> : <Failure error={error} />}
+      {name === VALUE_STORE && (
+        <p class="notice">
+          This store holds the <a href={linkTo('redis')}>keys of Redis clients</a>.
+        </p>
+      )}
       {stats !== undefined && <Contents route={route} stream={stats} />}
     </>
   )
@@ -65,6 +73,8 @@ export function StreamPage({ route }: PageProps) {
 function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<StreamProps, 'stream'>) {
   const client = useClient()
   const remove = async () => {
+    // The deletion succeeds without a stream, but this query says that it is gone.
+    await client.stream(name).stats({ consistent: true })
     await client.stream(name).delete()
     location.hash = linkTo('streams')
     return `The stream ${name} is deleted.`

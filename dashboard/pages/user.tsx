@@ -4,7 +4,7 @@ import { bytes, count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
 import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
-import { NewToken, PasswordFields, secretsFrom, TokenField, TrustField } from '../parts/login-fields.tsx'
+import { NewToken, PasswordFields, secretsFrom, TokenField, TrustField, trustWarning } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { changedPermissions, PermissionFields, textOf } from '../parts/permission-fields.tsx'
 import { SECOND, usePoll } from '../poll.ts'
@@ -54,12 +54,13 @@ interface ChangeProps {
 
 function UserActions({ user, change, remove }: ChangeProps & { readonly remove: () => Promise<string> }) {
   const { user: name, rights, denied, quotas } = user
+  const { admin } = useClient()
   const changePermissions = async (values: FormData) => {
     await change({ rights: changedPermissions(values, rights) })
     return `The permissions of ${name} are changed.`
   }
   const changePassword = async (values: FormData) => {
-    await change({ ...secretsFrom(values), ...(values.has('scram') && { scram: true }) })
+    await change({ ...secretsFrom(values), scram: values.has('scram') })
     return `${name} has a new password.`
   }
   const addToken = async (values: FormData) => {
@@ -122,8 +123,9 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
         question={`Whoever has a token or certificate that matches the rule can log in as ${name}.`}
         fields={<TrustField />}
         run={async (values) => {
+          const warning = await trustWarning(admin, secretsFrom(values))
           await change(secretsFrom(values))
-          return `${name} has a new trust rule.`
+          return `${name} has a new trust rule.${warning}`
         }}
       />
       <Action

@@ -1,10 +1,12 @@
 /** The list of users with their permissions. */
+
 import type { UserInfo } from '../../client/browser.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
-import { LoginFields, NewToken, secretsFrom } from '../parts/login-fields.tsx'
+import { LoginFields, NewToken, secretsFrom, trustWarning } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { changedPermissions, PermissionFields } from '../parts/permission-fields.tsx'
 import { SECOND, usePoll } from '../poll.ts'
@@ -22,7 +24,8 @@ const columns: readonly Column[] = [
 
 export function Users({ route }: PageProps) {
   const client = useClient()
-  const { value: users, error } = usePoll(() => client.admin.users(), 3 * SECOND)
+  const { value, error } = usePoll(() => RawClient.of(client).query('users', { consistent: true }), 3 * SECOND)
+  const { users, isOpen = false } = value ?? {}
   const { search, offset, limit } = listOptions(route, ['name'])
   const found = users?.filter(({ user }) => user.toLowerCase().includes(search.toLowerCase())) ?? []
   return (
@@ -30,10 +33,15 @@ export function Users({ route }: PageProps) {
       <div class="title">
         <h1>Users</h1>
         <Search route={route} label="Search users" />
-        <p class="buttons">{users !== undefined && <AddUser isFirst={users.length === 0} />}</p>
+        <p class="buttons">{users !== undefined && <AddUser isFirst={isOpen} />}</p>
       </div>
       <Failure error={error} />
-      {users?.length === 0 && <Nothing>There are no users. Every client that can connect has all permissions.</Nothing>}
+      {users?.length === 0 && (
+        <Nothing>
+          There are no users. Every client {isOpen ? 'that can connect' : 'with a token of the nodes'} has all
+          permissions.
+        </Nothing>
+      )}
       {users !== undefined && users.length > 0 && (
         <>
           <Table columns={columns}>
@@ -62,10 +70,11 @@ function AddUser({ isFirst }: { readonly isFirst: boolean }) {
     const secrets = secretsFrom(values)
     const users = await admin.users()
     if (users.some(({ user }) => user === name)) throw new Error(`There is a user ${name} already.`)
+    const warning = await trustWarning(admin, secrets)
     await admin.setUser(name, { ...secrets, rights: changedPermissions(values) })
     return (
       <>
-        {name} can log in. <NewToken {...secrets} />
+        {warning === '' ? `${name} can log in.` : `${name} is added.${warning}`} <NewToken {...secrets} />
       </>
     )
   }
@@ -75,7 +84,7 @@ function AddUser({ isFirst }: { readonly isFirst: boolean }) {
       isMain
       question={
         isFirst
-          ? 'If the cluster has no tokens, all clients have to log in from now on. The first user then needs the permission admin.'
+          ? 'All clients have to log in from now on. So the first user needs the permission admin.'
           : 'The user can log in at every node.'
       }
       fields={

@@ -1,7 +1,7 @@
 /** The virtual hosts of AMQP clients. */
 
 import type { VirtualHost } from '../../client/browser.ts'
-import { allOf } from '../../wire/model/virtual-host.ts'
+import { allOf, ROOT_HOST } from '../../wire/model/virtual-host.ts'
 import { count, counted } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
@@ -28,6 +28,8 @@ export function VirtualHosts({ route }: PageProps) {
   const { offset, limit } = listOptions(route, ['name'])
   const add = async (values: FormData) => {
     const name = String(values.get('name'))
+    if (name === ROOT_HOST || (await admin.virtualHosts()).some((host) => host.name === name))
+      throw new Error(`The virtual host ${name} exists already.`)
     await admin.addVirtualHost(name, { adopt: values.has('adopt') })
     return `The virtual host ${name} is added.`
   }

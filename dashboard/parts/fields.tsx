@@ -1,5 +1,7 @@
 /** Form fields for dialogs, and the functions that read their values. */
+
 import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
 
 interface FieldProps {
   readonly label: string
@@ -41,10 +43,12 @@ export function NumberField({ label, name, placeholder, value }: FieldProps & { 
 /** The length of each time unit in milliseconds, the largest unit first. */
 const units = { days: 86_400_000, hours: 3_600_000, minutes: 60_000, seconds: 1_000, ms: 1 }
 
-/** A number with a choice of units. `value` is in milliseconds. */
-export function DurationField(props: FieldProps & { readonly value?: number | undefined }) {
-  const { label, name, placeholder, isRequired, value } = props
-  const unitMs = value ? Object.values(units).find((ms) => value % ms === 0)! : units.seconds
+/** A number with a choice of units. `value` and `hintMs`, which the empty field shows in its unit, are milliseconds. */
+export function DurationField(props: FieldProps & Partial<Record<'value' | 'hintMs', number | undefined>>) {
+  const { label, name, placeholder, isRequired, value, hintMs } = props
+  const first = value ?? hintMs
+  const firstUnitMs = first ? Object.values(units).find((ms) => first % ms === 0)! : units.seconds
+  const [unitMs, setUnitMs] = useState(firstUnitMs)
   return (
     <div class="duration">
       <label>
@@ -54,12 +58,16 @@ export function DurationField(props: FieldProps & { readonly value?: number | un
           min={0}
           step="any"
           name={name}
-          placeholder={placeholder}
+          placeholder={hintMs === undefined ? placeholder : String(Number((hintMs / unitMs).toPrecision(12)))}
           required={isRequired}
-          defaultValue={value === undefined ? undefined : value / unitMs}
+          defaultValue={value === undefined ? undefined : value / firstUnitMs}
         />
       </label>
-      <select name={`${name}.unit`} aria-label={`Unit of ${label}`}>
+      <select
+        name={`${name}.unit`}
+        aria-label={`Unit of ${label}`}
+        onChange={({ currentTarget }) => setUnitMs(Number(currentTarget.value))}
+      >
         {Object.entries(units).map(([unit, ms]) => (
           <option key={unit} value={ms} selected={ms === unitMs}>
             {unit}

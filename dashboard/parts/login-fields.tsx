@@ -1,7 +1,9 @@
 /** The form fields for the credentials of a user. */
+
 import { nanoid } from 'nanoid'
 import { useState } from 'preact/hooks'
-import type { UserChanges } from '../../client/browser.ts'
+import type { Client, UserChanges } from '../../client/browser.ts'
+import { trustWarnings } from '../../wire/model/trust.ts'
 
 /** The length of a generated token, which gives it at least 256 random bits. */
 const TOKEN_CHARS = 43
@@ -79,6 +81,12 @@ export function secretsFrom(values: FormData): Secrets {
   if (token) return { tokens: { [token]: nanoid(TOKEN_CHARS) } }
   if (password !== values.get('again')) throw new Error('The two passwords differ.')
   return { password: password! }
+}
+
+/** The sentences to append to a result if a new rule may match nobody. Ask before the change, which may end the session. */
+export async function trustWarning(admin: Client['admin'], { trust }: Secrets): Promise<string> {
+  const warnings = trust === undefined ? [] : trustWarnings(Object.keys(trust), await admin.cluster())
+  return warnings.map((warning) => ` W${warning.slice(1)}.`).join('')
 }
 
 /** Shows a new token. It cannot be shown later, since the cluster stores only its digest. */

@@ -25,3 +25,14 @@ export function ProtectedBadge({ pattern }: { readonly pattern: string | undefin
   const title = `The pattern ${pattern} keeps it from being deleted or purged`
   return pattern === undefined ? null : <BadgeList badges={[{ text: 'protected', title }]} />
 }
+
+/** Explains on an object's page why it has no buttons that delete. */
+export function ProtectionNote({ pattern }: { readonly pattern: string | undefined }) {
+  if (pattern === undefined) return null
+  return (
+    <p class="notice">
+      The protected pattern <code>{pattern}</code> keeps it from being deleted or purged. <code>meshmq protect rm</code>{' '}
+      removes a pattern.
+    </p>
+  )
+}

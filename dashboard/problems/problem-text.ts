@@ -1,6 +1,6 @@
 /** Describes each problem in a sentence, and finds the page on which it can be solved. */
 import type { BullmqQueue, MemoryShare, NearLimit, ProblemList, Problems, StalledQueue } from '../../client/browser.ts'
-import { backlogOf } from '../../wire/frameworks/bullmq.ts'
+import { backlogOf, stateKeyOf } from '../../wire/frameworks/bullmq.ts'
 import { failingScriptText } from '../../wire/model/management/problems.ts'
 import type { May } from '../../wire/model/permissions/decisions.ts'
 import { bytes, count, counted, duration } from '../format.ts'
@@ -41,7 +41,7 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
       text: `${count(failed)} of the last ${count(deliveries)} deliveries (${percent(failed, deliveries)}) ended without an acknowledgement.`,
     })),
     ...problems.stalledBullmqQueues.rows.map(stalledBullmqText),
-    ...problems.failingBullmqQueues.rows.map(failingBullmqText),
+    ...problems.failingBullmqQueues.rows.map((row) => failingBullmqText(row, may)),
     ...problems.deadLetters.rows.map(({ queue, deadLetterQueue, messages }) => ({
       badge: 'dead letters',
       name: queue,
@@ -101,11 +101,13 @@ function stalledBullmqText(row: BullmqQueue): ProblemText {
   }
 }
 
-function failingBullmqText({ queue, recentlyFailed, failures: [first] = [] }: BullmqQueue): ProblemText {
+function failingBullmqText({ queue, recentlyFailed, failures: [first] = [] }: BullmqQueue, may: May): ProblemText {
   return {
     badge: 'failed jobs',
     name: queue,
-    href: linkTo('queues', undefined, { search: queue }),
+    href: may('read', stateKeyOf(queue, 'failed'))
+      ? linkTo('failed-jobs', queue)
+      : linkTo('queues', undefined, { search: queue }),
     text: `${counted(recentlyFailed, 'BullMQ job')} failed in the last hour${first ? `, most often with: ${first.reason}` : '.'}`,
   }
 }

@@ -1,14 +1,16 @@
 /** Badges that summarize the settings of a queue. */
 import type { DeadLetterRoute, QueueFigures } from '../../client/browser.ts'
 import type { PerKeyRule, Rate } from '../../wire/model/queue-settings.ts'
-import { bytes, count, counted, duration } from '../format.ts'
+import { bytes, count, counted, exactDuration, moment } from '../format.ts'
 import { type Badge, BadgeList } from '../parts/badge-list.tsx'
 import { deadLetterText, rateText } from './settings.tsx'
 
 /** The settings that have a badge, in display order. */
-const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = {
-  paused: (paused: boolean) =>
-    paused ? { text: 'paused', title: 'An operator has paused this queue', isWarning: true } : undefined,
+const badgeFor: Readonly<Record<string, (value: never, queue: QueueFigures) => Badge | undefined>> = {
+  paused: (paused: boolean, { resumesAtMs }: QueueFigures) => {
+    const text = resumesAtMs === undefined ? 'paused' : `paused until ${moment(new Date(resumesAtMs))}`
+    return paused ? { text, title: 'An operator has paused this queue', isWarning: true } : undefined
+  },
   durable: (durable: boolean) =>
     durable ? undefined : { text: 'deleted when unused', title: 'The queue is deleted when it is no longer used' },
   exclusive: (exclusive: boolean) =>
@@ -18,7 +20,7 @@ const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = 
     title: 'Messages that fail this often become dead letters',
   }),
   ttlMs: (ms: number) => ({
-    text: `messages expire after ${duration(ms)}`,
+    text: `messages expire after ${exactDuration(ms)}`,
     title: 'The TTL of the messages in this queue',
   }),
   deadLetter: (to: string | false | DeadLetterRoute) => {
@@ -48,7 +50,7 @@ const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = 
 export function Badges({ queue }: { readonly queue: QueueFigures }) {
   const badges = Object.entries(badgeFor).flatMap(([setting, make]) => {
     const value = queue[setting]
-    const badge = value === undefined ? undefined : make(value as never)
+    const badge = value === undefined ? undefined : make(value as never, queue)
     return badge === undefined ? [] : [badge]
   })
   return <BadgeList badges={badges} />

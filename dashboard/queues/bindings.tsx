@@ -1,6 +1,6 @@
 /** The bindings of a queue to topics and to exchanges, with the actions that add and remove them. */
 import type { QueueStats } from '../../client/browser.ts'
-import { Bind, BindingCondition, Unbind } from '../exchanges/binding.tsx'
+import { BINDING_GONE, Bind, BindingCondition, Unbind } from '../exchanges/binding.tsx'
 import { Action } from '../parts/action.tsx'
 import { TextField } from '../parts/fields.tsx'
 import { type Column, Table } from '../parts/list.tsx'
@@ -15,12 +15,15 @@ export function Bindings({ queue: stats }: { readonly queue: QueueStats }) {
   const { queue: name, bindings, boundTo = [] } = stats
   const queue = useClient().queue(name)
   const may = useMay()
+  const isBound = async (pattern: string) => (await queue.stats({ consistent: true })).bindings.includes(pattern)
   const bind = async (values: FormData) => {
     const pattern = String(values.get('pattern'))
+    if (await isBound(pattern)) return `Nothing has changed: ${name} is already bound to ${pattern}.`
     await queue.bind(pattern)
     return `${name} is bound to ${pattern}.`
   }
   const unbind = async (pattern: string) => {
+    if (!(await isBound(pattern))) return BINDING_GONE
     await queue.unbind(pattern)
     return 'The binding is removed.'
   }

@@ -7,7 +7,7 @@ import { fullNameIn, NameFields, useVirtualHosts } from '../parts/virtual-host.t
 import { useMay } from '../permissions.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
-import { SettingFields, settingsIn } from './settings.tsx'
+import { overriddenText, SettingFields, settingsIn } from './settings.tsx'
 
 export function DeclareQueue() {
   const client = useClient()
@@ -26,8 +26,9 @@ export function DeclareQueue() {
       throw new Error(`The queue ${queue.name} exists already.`)
     await queue.declare(settingsIn(values))
     if (pattern !== undefined) await queue.bind(pattern).catch(failAfter(`the queue ${queue.name} is declared`))
+    const overridden = await overriddenText(client, may, queue.name, Object.keys(settingsIn(values)))
     location.hash = linkTo('queues', queue.name)
-    return `The queue ${queue.name} is declared.`
+    return `The queue ${queue.name} is declared.${overridden}`
   }
   if (!may('configure')) return null
   return (

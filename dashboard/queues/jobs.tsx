@@ -1,5 +1,8 @@
 /** The running jobs of a queue with their progress, and its latest results. */
-import type { Job } from '../../client/browser.ts'
+
+import type { Client, Job } from '../../client/browser.ts'
+import { readId, readPublishId } from '../../client/queue/find.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { count } from '../format.ts'
 import { valueText } from '../messages/body-text.ts'
 import { type Column, Table } from '../parts/list.tsx'
@@ -25,11 +28,29 @@ export function Jobs({ queue }: { readonly queue: string }) {
   const client = useClient()
   const { value: jobs, error } = usePoll(() => client.queue(queue).jobs({ max: ROWS }), SECOND, queue)
   return (
-    <div class="messages">
+    <>
       <Failure error={error} />
       {jobs?.length === 0 && <Nothing>No job is running, and there are no results.</Nothing>}
+      <JobTable jobs={jobs ?? []} />
+    </>
+  )
+}
+
+/** The results that queues keep of the job with this id. */
+export async function resultsOf(client: Client, id: string): Promise<{ queue: string; job: Job }[]> {
+  const raw = RawClient.of(client)
+  // The id of an SNS publish names no job.
+  if (readPublishId(id, raw.idPrefix) !== undefined) return []
+  const queues = await raw.query('resultQueues', { message: readId(id, raw.idPrefix) })
+  const jobs = await Promise.all(queues.map((queue) => client.queue(queue).job(id)))
+  return jobs.flatMap((job, i) => (job === undefined ? [] : { queue: queues[i]!, job }))
+}
+
+export function JobTable({ jobs }: { readonly jobs: readonly Job[] }) {
+  return (
+    <div class="messages">
       <Table columns={columns}>
-        {jobs?.map((job) => (
+        {jobs.map((job) => (
           <JobRow key={`${job.id} ${job.state}`} job={job} />
         ))}
       </Table>

@@ -45,6 +45,8 @@ export function QueueActions({ queue: stats, isProtected }: QueueActionsProps) {
     return `${counted(purged.ready + purged.delayed + (purged.blocked ?? 0), 'message')} deleted.`
   }
   const remove = async () => {
+    // The deletion succeeds without a queue, but this query says that it is gone.
+    await queue.stats({ consistent: true })
     await queue.delete()
     location.hash = linkTo('queues')
     return `The queue ${name} is deleted.`

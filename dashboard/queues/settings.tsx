@@ -1,17 +1,20 @@
 /** The settings of a queue: as a table, and as the fields of dialogs. */
 
-import type { QueueChanges, QueueFigures, QueueOptions } from '../../client/browser.ts'
+import type { Client, QueueChanges, QueueFigures, QueueOptions, QueueOverride } from '../../client/browser.ts'
 import { defaults } from '../../wire/limits.ts'
 import { DEFAULT_RESULTS_MAX } from '../../wire/model/job.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
+import type { May } from '../../wire/model/permissions/decisions.ts'
 import { policyText } from '../../wire/model/policies/policy.ts'
 import { defaultRetryRule, type QueueSettingName, type Rate } from '../../wire/model/queue-settings.ts'
-import { bytes, count, duration } from '../format.ts'
-import { Action } from '../parts/action.tsx'
+import { bytes, count, exactDuration } from '../format.ts'
+import { Action, failAfter } from '../parts/action.tsx'
 import { DurationField, NumberField, numberIn, SelectField, TextField, textIn } from '../parts/fields.tsx'
 import { Table } from '../parts/list.tsx'
 import { useMay } from '../permissions.ts'
+import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
+import { overridesOf, patternOf } from './overrides.ts'
 
 interface Setting<Value> {
   readonly label: string
@@ -20,6 +23,7 @@ interface Setting<Value> {
    * set.
    */
   readonly unset?: string
+  readonly defaultMs?: number
   readonly text: (value: Value) => string
   /**
    * The type of the form field that changes the setting. An array lists the choices. Without a field, only the SDK and
@@ -34,7 +38,7 @@ const pairs = (values: object) =>
     .map(([name, value]) => `${name}: ${value}`)
     .join(', ') || 'none'
 
-export const rateText = ({ count: messages, perMs }: Rate) => `${count(messages)} / ${duration(perMs)}`
+export const rateText = ({ count: messages, perMs }: Rate) => `${count(messages)} / ${exactDuration(perMs)}`
 
 const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<QueueOptions[Name]>> } = {
   maxAttempts: { label: 'Maximum attempts', unset: 'no limit', text: count, field: 'number' },
@@ -45,11 +49,12 @@ const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<Queue
   },
   visibilityTimeoutMs: {
     label: 'Visibility timeout',
-    unset: duration(defaults.visibilityTimeoutMs),
-    text: duration,
+    unset: exactDuration(defaults.visibilityTimeoutMs),
+    defaultMs: defaults.visibilityTimeoutMs,
+    text: exactDuration,
     field: 'duration',
   },
-  ttlMs: { label: 'Message TTL', unset: 'none', text: duration, field: 'duration' },
+  ttlMs: { label: 'Message TTL', unset: 'none', text: exactDuration, field: 'duration' },
   deleteExpired: { label: 'Delete expired messages', text: yesOrNo },
   deadLetter: { label: 'Dead letters go to', unset: DEAD_LETTERS, text: deadLetterText, field: 'text' },
   overflow: { label: 'Overflow', unset: 'none', text: String, field: ['reject', 'drop-oldest', 'reject-dead-letter'] },
@@ -63,11 +68,11 @@ const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<Queue
   },
   singleActive: { label: 'Single active consumer', unset: 'no', text: yesOrNo },
   maxPriority: { label: 'Maximum priority', unset: 'no limit', text: count },
-  expiresMs: { label: 'Expires when unused for', unset: 'never', text: duration, field: 'duration' },
+  expiresMs: { label: 'Expires when unused for', unset: 'never', text: exactDuration, field: 'duration' },
   results: {
     label: 'Results of jobs',
     unset: 'not kept',
-    text: ({ ttlMs, max = DEFAULT_RESULTS_MAX }) => `the last ${count(max)}, for ${duration(ttlMs)}`,
+    text: ({ ttlMs, max = DEFAULT_RESULTS_MAX }) => `the last ${count(max)}, for ${exactDuration(ttlMs)}`,
   },
   durable: { label: 'Durable', text: yesOrNo },
   exclusive: { label: 'Exclusive', text: yesOrNo },
@@ -79,7 +84,7 @@ const entries = Object.entries(settings) as [QueueSettingName, Setting<unknown>]
 
 function retryText(rule: NonNullable<QueueOptions['retry']>): string {
   const { initialMs, factor, maxMs } = { ...defaultRetryRule, ...rule }
-  return `${duration(initialMs)}, × ${factor} up to ${duration(maxMs)}`
+  return `${exactDuration(initialMs)}, × ${factor} up to ${exactDuration(maxMs)}`
 }
 
 export function deadLetterText(to: NonNullable<QueueOptions['deadLetter']>): string {
@@ -92,10 +97,14 @@ export function deadLetterText(to: NonNullable<QueueOptions['deadLetter']>): str
 
 interface SettingsProps {
   readonly queue: QueueFigures
+  readonly overrides: readonly QueueOverride[] | undefined
 }
 
-export function SettingsTable({ queue }: SettingsProps) {
+export function SettingsTable({ queue }: { readonly queue: QueueFigures }) {
+  const client = useClient()
   const may = useMay()
+  const poll = usePoll(async () => ({ overrides: await overridesOf(client, may, queue.queue) }), 2 * SECOND)
+  const overrides = poll.value?.overrides
   const columns = [{ label: 'Setting' }, { label: 'Value' }, { label: 'Set by' }, { label: 'Option', isMinor: true }]
   return (
     <>
@@ -107,7 +116,7 @@ export function SettingsTable({ queue }: SettingsProps) {
             <tr key={name} class={value === undefined ? 'quiet' : ''}>
               <th scope="row">{label}</th>
               <td class="name">{value === undefined ? unset : text(value)}</td>
-              <td>{sourceOf(queue, name, value)}</td>
+              <td>{sourceOf({ queue, overrides }, name, value)}</td>
               <td class="minor">
                 <code>{name}</code>
               </td>
@@ -115,9 +124,9 @@ export function SettingsTable({ queue }: SettingsProps) {
           )
         })}
       </Table>
-      {may('manage') && (
+      {may('manage') && poll.value && (
         <p class="buttons">
-          <OverrideSettings queue={queue} />
+          <OverrideSettings queue={queue} overrides={overrides} />
         </p>
       )}
     </>
@@ -125,8 +134,11 @@ export function SettingsTable({ queue }: SettingsProps) {
 }
 
 /** Names the source of a setting's value: an operator's override, a policy, the declaration or the default. */
-function sourceOf(queue: QueueFigures, name: string, value: unknown): string {
-  if (isOverridden(queue, name)) return 'operator'
+function sourceOf({ queue, overrides }: SettingsProps, name: string, value: unknown): string {
+  if (isOverridden(queue, name)) {
+    const pattern = patternOf(overrides, queue, name)
+    return pattern === undefined ? 'operator' : `operator, by the pattern ${pattern}`
+  }
   if (name === 'deadLetter' && queue.deadLetterRefusal) return `declaration, but refused: ${queue.deadLetterRefusal}`
   return policyText(queue.policies, name) ?? (value === undefined ? 'default' : 'declaration')
 }
@@ -135,13 +147,15 @@ function isOverridden({ overridden }: QueueFigures, name: string): boolean {
   return overridden?.includes(name) ?? false
 }
 
-function OverrideSettings({ queue }: SettingsProps) {
-  const { admin } = useClient()
+function OverrideSettings({ queue, overrides }: SettingsProps) {
+  const client = useClient()
+  const may = useMay()
   const before = Object.fromEntries(
     entries.flatMap(([name, { field }]) => {
       const value = queue[name]
       // A form field cannot show a dead-letter route, so the form leaves such a setting unchanged.
-      const isShown = field !== undefined && isOverridden(queue, name) && ['number', 'string'].includes(typeof value)
+      const isOwn = isOverridden(queue, name) && patternOf(overrides, queue, name) === undefined
+      const isShown = field !== undefined && isOwn && ['number', 'string'].includes(typeof value)
       return isShown ? [[name, value]] : []
     }),
   )
@@ -149,17 +163,39 @@ function OverrideSettings({ queue }: SettingsProps) {
     const after: Readonly<Record<string, unknown>> = settingsIn(values)
     const changed = entries.filter(([name]) => after[name] !== before[name])
     if (changed.length === 0) return 'Nothing has changed.'
-    await admin.setQueues(queue.queue, Object.fromEntries(changed.map(([name]) => [name, after[name] ?? null])))
-    return 'The settings are changed.'
+    await client.admin.setQueues(queue.queue, Object.fromEntries(changed.map(([name]) => [name, after[name] ?? null])))
+    const emptied = changed.map(([name]) => name).filter((name) => after[name] === undefined)
+    return `The overrides of ${queue.queue} are changed.${await overriddenText(client, may, queue.queue, emptied)}`
   }
   return (
     <Action
       label="Override settings"
-      question="These values take precedence over what applications declare. Empty a field to remove its override."
+      question="These values take precedence over what applications declare. Empty a field to remove the queue’s own override. Those of patterns stay."
       fields={<SettingFields values={before} current={queue} />}
       run={override}
     />
   )
+}
+
+/** Sentences to append to a result: which of these settings the queue has from an override. */
+export async function overriddenText(
+  client: Client,
+  may: May,
+  name: string,
+  asked: readonly string[],
+): Promise<string> {
+  if (asked.length === 0) return ''
+  const [queue, overrides] = await Promise.all([
+    client.queue(name).stats({ consistent: true }),
+    overridesOf(client, may, name),
+  ]).catch(failAfter('the change is made'))
+  return entries
+    .filter(([setting]) => asked.includes(setting) && isOverridden(queue, setting))
+    .map(([setting, { label, text }]) => {
+      const pattern = patternOf(overrides, queue, setting)
+      return ` But “${label}” is ${text(queue[setting])}, by an operator’s override${pattern === undefined ? '' : ` for the pattern ${pattern}`}.`
+    })
+    .join('')
 }
 
 interface SettingFieldsProps {
@@ -171,13 +207,16 @@ interface SettingFieldsProps {
 export function SettingFields({ values = {}, current = {} }: SettingFieldsProps) {
   return (
     <div class="fields">
-      {entries.map(([name, { label, unset, text, field }]) => {
+      {entries.map(([name, { label, unset, defaultMs, text, field }]) => {
         const value = values[name]
         const placeholder = value !== undefined ? '' : current[name] === undefined ? unset! : text(current[name])
         const props = { label, name, placeholder, value: value as never }
         if (field === undefined) return null
         if (field === 'number') return <NumberField key={name} {...props} />
-        if (field === 'duration') return <DurationField key={name} {...props} />
+        if (field === 'duration') {
+          const hintMs = value === undefined ? ((current[name] as number | undefined) ?? defaultMs) : undefined
+          return <DurationField key={name} {...props} hintMs={hintMs} />
+        }
         if (field === 'text') return <TextField key={name} {...props} />
         const choices = field.map((choice) => [choice, choice] as const)
         return <SelectField key={name} {...props} options={[['', placeholder && `(${placeholder})`], ...choices]} />

@@ -46,8 +46,12 @@ export function BullmqQueues({ route, page, offset }: BullmqQueuesProps) {
 
 function Row({ row: { queue, counts, paused, stalledMs = 0, failures = [] } }: { readonly row: BullmqQueue }) {
   const may = useMay()
-  const link = (key: string | undefined, text: string) =>
-    key !== undefined && may('read', key) ? <a href={linkTo('redis', key)}>{text}</a> : text
+  const link = (key: string | undefined, text: string) => {
+    if (key === undefined || !may('read', key)) return text
+    return (
+      <a href={key === stateKeyOf(queue, 'failed') ? linkTo('failed-jobs', queue) : linkTo('redis', key)}>{text}</a>
+    )
+  }
   return (
     <tr>
       <td class="name">

@@ -116,9 +116,9 @@ export function ScheduleActions({ schedule }: { readonly schedule: Schedule }) {
       ? `You become the owner of ${id}, and it runs with your permissions.`
       : `${id} runs again. The runs of the pause are not made up for.`
   const remove = async () => {
-    await client.unschedule(id)
+    const wasThere = await client.unschedule(id)
     if (location.hash === linkTo('schedules', id)) location.hash = linkTo('schedules')
-    return `The schedule ${id} is removed.`
+    return wasThere ? `The schedule ${id} is removed.` : `Nothing has changed: the schedule ${id} was already gone.`
   }
   if (!may('publish') && !may('write') && !may('manage')) return null
   return (

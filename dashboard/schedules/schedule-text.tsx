@@ -1,10 +1,10 @@
 /** How the rule and the destination of a schedule are shown. */
 import type { Schedule } from '../../client/browser.ts'
-import { duration } from '../format.ts'
+import { exactDuration } from '../format.ts'
 import { linkTo } from '../route.ts'
 
 export function Rule({ schedule: { cron, timeZone = 'UTC', everyMs } }: { readonly schedule: Schedule }) {
-  if (cron === undefined) return <>every {duration(everyMs)}</>
+  if (cron === undefined) return <>every {exactDuration(everyMs!)}</>
   return (
     <>
       <code>{cron}</code> <span class="quiet">{timeZone}</span>

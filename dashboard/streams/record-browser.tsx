@@ -1,5 +1,7 @@
 /** The messages of a stream, in tabs for browsing, searching and following them. Each tab has its form. */
+
 import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
 import type { StreamStats } from '../../client/browser.ts'
 import { localTime } from '../format.ts'
 import { numberIn, SelectField, TextField, textIn } from '../parts/fields.tsx'
@@ -25,6 +27,8 @@ export function RecordBrowser({ route, stream }: BrowserProps) {
   const hasFilter = ['key', 'search', 'since'].some((each) => params.has(each))
   const tab = params.get('tab') ?? (hasFilter ? 'search' : 'browse')
   const partition = partitionOf({ route, stream })
+  // The same search has the same URL, so each submission is counted.
+  const [submissions, setSubmissions] = useState(0)
   const filter = (values: FormData): Params => ({
     tab,
     key: textIn(values, 'key'),
@@ -35,7 +39,7 @@ export function RecordBrowser({ route, stream }: BrowserProps) {
     <>
       <Tabs route={{ ...route, params: new URLSearchParams({ tab }) }} tabs={tabs} />
       {tab === 'search' || tab === 'live' ? (
-        <div key={`${params}`}>
+        <div key={`${params}`} onSubmit={() => setSubmissions(submissions + 1)}>
           <Form route={route} button={tab === 'live' ? 'Filter' : 'Search'} paramsOf={filter}>
             {tab === 'live' && <PartitionField route={route} stream={stream} />}
             <TextField label="Exact key" name="key" value={params.get('key') ?? ''} />
@@ -45,7 +49,7 @@ export function RecordBrowser({ route, stream }: BrowserProps) {
           {tab === 'live' ? (
             <LiveTail route={route} partition={partition} />
           ) : (
-            hasFilter && <SearchResults route={route} total={stream.messages} />
+            hasFilter && <SearchResults key={submissions} route={route} total={stream.messages} />
           )}
         </div>
       ) : (
@@ -110,6 +114,7 @@ function PartitionField({ route, stream }: BrowserProps) {
       ...Object.fromEntries(route.params),
       before: '',
       from: '',
+      entry: '',
       partition,
     })
   }

@@ -1,5 +1,7 @@
 /** Reads the page of a stream's records that a URL names. */
+
 import type { Client, StreamMessage } from '../../client/browser.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { Records } from './records.ts'
 
 const PAGE_ROWS = 20
@@ -13,8 +15,8 @@ export interface RecordPage {
 }
 
 /**
- * The page ends at the offsets `before`, or begins at the offsets `from` or at the `time`. Without these parameters it
- * has the newest records. It covers all partitions, or `only` one.
+ * The page ends at the offsets `before`, or begins at the offsets `from` or at the `time`, or ends at the Redis `entry`.
+ * Without these parameters it has the newest records. It covers all partitions, or `only` one.
  */
 export async function readPage(
   client: Client,
@@ -31,7 +33,12 @@ export async function readPage(
     return [...new Array<number>(only ?? 0).fill(0), ...text.split('.').map(Number)]
   }
   const from = records.info.offsetsAtTime ?? offsetsIn('from')
-  const anchor = records.clamp(from ?? offsetsIn('before') ?? records.ends)
+  const entryId = params.get('entry')
+  const before =
+    entryId === null
+      ? offsetsIn('before')
+      : [(await RawClient.of(client).query('entryOffset', { name: stream, entryId })) + 1]
+  const anchor = records.clamp(from ?? before ?? records.ends)
   const [starts, ends] = from ? [anchor, records.ends] : [records.firsts, anchor]
   const [messages, reached] = [[] as StreamMessage[], [...anchor]]
   for await (const message of records.read(from ? 'oldest' : 'newest', starts, ends, only)) {

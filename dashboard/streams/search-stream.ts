@@ -1,6 +1,9 @@
 /** Searches the keys, headers and bodies of a stream's messages in the browser. */
+
 import type { ReadFrom, Stream, StreamMessage } from '../../client/browser.ts'
+import { valueText } from '../messages/body-text.ts'
 import { contains, sizeOf } from '../messages/matches.ts'
+import { keyTexts } from './record-fields.ts'
 import { byTime } from './records.ts'
 
 /** A search pauses after this many matches, or once it has read `MESSAGES_MAX` messages or `BYTES_MAX` bytes. */
@@ -21,7 +24,13 @@ export interface SearchProgress {
 /** Returns the test for the route's parameters `key`, which must be the whole key, and `search`. */
 export function filterOf(params: URLSearchParams): (message: StreamMessage) => boolean {
   const [key, text] = [params.get('key'), params.get('search')]
-  return (message) => (key === null || message.key === key) && (text === null || contains(message, text))
+  const hasKey = (message: StreamMessage) => message.key === key || keyTexts(message).includes(key!)
+  return (message) => (key === null || hasKey(message)) && (text === null || contains(message, text, textsOf(message)))
+}
+
+function textsOf(message: StreamMessage): string[] {
+  const headers = message.kafka?.headers.map(([name, value]) => `${name}: ${valueText(value)}`) ?? []
+  return [...keyTexts(message), ...headers]
 }
 
 export async function* searchStream(

@@ -1,6 +1,8 @@
 /** The messages of a stream or of one partition, a page at a time, from the newest to the oldest. */
+
 import { useState } from 'preact/hooks'
 import type { StreamMessage, StreamStats } from '../../client/browser.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { taskOf } from '../../wire/frameworks/task.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import { count, localTime, moment } from '../format.ts'
@@ -13,6 +15,7 @@ import { Failure, Nothing } from '../parts/notice.tsx'
 import { ONCE, usePoll } from '../poll.ts'
 import { linkTo, type Params, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
+import { headersOf, keyTexts } from './record-fields.ts'
 import { offsetsText, readPage } from './record-page.ts'
 
 const columns: readonly Column[] = [{ label: 'Key' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
@@ -38,7 +41,7 @@ export function StreamMessages({ route: { page: path, name, params }, stream, pa
   const shown = [...stream.partitions.entries()].filter(([each]) => each === (partition ?? each))
   const hasOlder = page && shown.some(([each, { first }]) => first < (page.starts[each] ?? 0))
   const hasNewer = page && shown.some(([each, stats]) => endsOf(stats).readableEnd > (page.ends[each] ?? 0))
-  const isNewest = !['before', 'from', 'time'].some((each) => params.has(each))
+  const isNewest = !['before', 'from', 'time', 'entry'].some((each) => params.has(each))
   const to = (place: Params): string =>
     linkTo(path, name, { partition: partition?.toString(), offset: params.get('offset') ?? 0, ...place })
   return (
@@ -68,10 +71,18 @@ interface MessageTableProps {
 }
 
 export function MessageTable({ stream, messages, showsPartitions }: MessageTableProps) {
+  const raw = RawClient.of(useClient())
+  const offsets = messages.filter(({ partition }) => partition === 0).map(({ offset }) => offset)
+  const readIds = async () => {
+    const ids = offsets.length === 0 ? [] : await raw.query('entryIds', { name: stream, offsets })
+    return new Map(ids.map((id, i) => [offsets[i], id]))
+  }
+  const redisIds = usePoll(readIds, ONCE, `${offsets}`).value
   return (
     <Table columns={[{ label: showsPartitions ? 'Partition:offset' : 'Offset' }, ...columns]}>
       {messages.map((message) => {
         const { partition, offset, key, timestamp } = message
+        const redisId = partition === 0 ? redisIds?.get(offset) : undefined
         return (
           <tr key={`${partition} ${offset}`}>
             <td>
@@ -81,11 +92,16 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
               >
                 {showsPartitions ? `${partition}:${offset}` : count(offset)}
               </a>
+              {redisId && (
+                <div class="quiet name" title="The id for Redis clients">
+                  <code>{redisId}</code>
+                </div>
+              )}
             </td>
             <td class="content excerpt">
               {key && (
                 <a href={linkTo('streams', stream, { key })} title="Find all messages with this key">
-                  {key}
+                  {keyTexts(message)[0]}
                 </a>
               )}
             </td>
@@ -128,9 +144,12 @@ export function Content({ message }: { readonly message: StreamMessage }) {
           <pre>{bodyText(message)}</pre>
           <dl class="details">
             <Detail label="Id">{message.id}</Detail>
-            <Detail label="Key">{message.key}</Detail>
+            <Detail label="Key">{keyTexts(message).join(', as ') || undefined}</Detail>
+            <Detail label="Kafka timestamp">
+              {message.kafka && localTime(message.kafka.timestamp).replace('T', ' ')}
+            </Detail>
           </dl>
-          {decodingError(message) === undefined && <HeaderList headers={message.headers} />}
+          {decodingError(message) === undefined && <HeaderList headers={headersOf(message)} />}
         </>
       )}
     </details>

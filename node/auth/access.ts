@@ -18,6 +18,7 @@ import {
   type Need,
   type StreamNames,
 } from '../../wire/model/permissions/decisions.ts'
+import { type LoginRefusal, refusedLogin } from '../../wire/model/permissions/login-refusal.ts'
 import { refusalText } from '../../wire/model/permissions/refusals.ts'
 import type { UserQuotas } from '../../wire/model/quotas.ts'
 import { CERTIFICATE_ISSUER, type Identity } from '../../wire/model/trust.ts'
@@ -229,14 +230,14 @@ export class Access {
 
   #userTrusting(identity: VerifiedIdentity, named: string | undefined, address: string): User {
     const kind = identity.issuer === CERTIFICATE_ISSUER ? 'certificate' : 'token'
-    const reject = (detail: string) => {
+    const reject = (detail: string, refusal: LoginRefusal = {}) => {
       this.#failed++
       const reason = { identity: describeIdentity(identity), detail }
       this.#failureLog?.add(this.#loggedName(named), address || undefined, kind, reason)
-      return new MeshError('Unauthorized', detail)
+      return refusedLogin(detail, refusal)
     }
     const deadlineMs = deadlineOf(identity)
-    if (this.remainingMs(deadlineMs) <= 0) throw reject(`the ${kind} has expired`)
+    if (this.remainingMs(deadlineMs) <= 0) throw reject(`the ${kind} has expired`, { reason: 'expired' })
     const matches = this.#users.trusting(identity)
     const names = [...new Set(matches.map(({ user }) => user))]
     if (names.length === 0) throw reject(`no user trusts this ${kind}`)
@@ -257,7 +258,11 @@ export class Access {
         ...(principal && { principal }),
       }
     }
-    throw reject(`several users trust this ${kind}, so name one of them: ${names.slice(0, NAMED_USERS_MAX).join(', ')}`)
+    const listed = [...names.slice(0, NAMED_USERS_MAX), ...(names.length > NAMED_USERS_MAX ? ['…'] : [])].join(', ')
+    throw reject(`several users trust this ${kind}, so name one of them: ${listed}`, {
+      reason: 'several-users',
+      users: names,
+    })
   }
 
   #principalFor(name: string, identity: Identity): string | undefined {
@@ -331,9 +336,8 @@ export class Access {
     // A login without credentials is not logged, since browsers first connect that way to find out whether any are
     // needed.
     if (token !== undefined) this.#failureLog?.add(this.#loggedName(user), address || undefined, 'token', reason)
-    const problem =
-      token === undefined ? 'the cluster needs a token, or a user and a password' : 'the token is not accepted'
-    return new MeshError('Unauthorized', problem)
+    if (token !== undefined) return new MeshError('Unauthorized', 'the token is not accepted')
+    return refusedLogin('the cluster needs a token, or a user and a password', { reason: 'no-credentials' })
   }
 
   /** Returns a new key, which no user has yet. Throws MeshError Precondition if the node has no `accessKeySecret`. */

@@ -75,7 +75,9 @@ export class MemberQueries implements Members {
 
   async search(text: string): Promise<ReadonlySet<number>> {
     if (text === '' || text.length > ADDRESS_CHARS_MAX) return new Set()
-    const answers = await Promise.all(this.#members.map((node) => this.#ask(node, { kind: 'search', text })))
+    const answers = await Promise.all(
+      this.#members.map((node) => this.#ask(node, { kind: 'search', text, withNames: true })),
+    )
     return new Set(answers.flatMap((sessions) => sessions ?? []))
   }
 
@@ -159,7 +161,8 @@ export class MemberQueries implements Members {
       case 'search': {
         const [text, found] = [query.text.toLowerCase(), [] as number[]]
         await inSlices(clock, gateway.allSessions(), ({ socket, attachment }) => {
-          if ([protocolOf(socket), ...addressesOf(socket)].some((each) => each.includes(text)))
+          const name = (query.withNames && socket.clientName?.toLowerCase()) || ''
+          if ([protocolOf(socket), name, ...addressesOf(socket)].some((each) => each.includes(text)))
             found.push(attachment.session)
         })
         return found
@@ -192,6 +195,7 @@ export class MemberQueries implements Members {
     const [sockets, amqp] = [socket.sharedBy?.size, socket.amqp]
     return {
       protocol: protocolOf(socket),
+      ...(socket.clientName !== undefined && { client: socket.clientName }),
       ...(address && { address }),
       ...(user.identity && { identity: describeIdentity(user.identity) }),
       ...(throttle.isThrottled && { isThrottled: true }),

@@ -24,6 +24,7 @@ export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy'> {
   /** The user whose SCRAM proof an adapter has verified. It replaces the credentials in the `hello` frame. */
   readonly verifiedUser?: FrameSocket['verifiedUser']
   readonly describeAmqp?: (() => FrameSocket['amqp']) | undefined
+  readonly clientName?: (() => string | undefined) | undefined
   /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number
   /** Calls back each time that the send buffer is empty. Returns a function that removes the handler. */
@@ -120,6 +121,10 @@ export class InProcessSocket implements FrameSocket {
 
   get amqp(): FrameSocket['amqp'] {
     return this.#remote?.describeAmqp?.()
+  }
+
+  get clientName(): string | undefined {
+    return this.#remote?.clientName?.()
   }
 
   get verifiedUser(): FrameSocket['verifiedUser'] {

@@ -43,6 +43,8 @@ export interface FrameSocket {
   readonly sharedBy?: ReadonlySet<NetSocket> | undefined
   /** The present state of the AMQP connection that an adapter serves through this socket. */
   readonly amqp?: SocketDetails['amqp']
+  /** The name that an adapter's client has given itself, which may change after its login. */
+  readonly clientName?: string | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
   /** True if `watch` has terminated the socket. The other end may be dead, or only blocked. */

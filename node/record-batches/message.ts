@@ -10,7 +10,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { limits } from '../../wire/limits.ts'
-import { FIXED_BYTES, HAS_APPEND_TIME } from '../../wire/message/kafka-properties.ts'
+import { FIXED_BYTES, HAS_APPEND_TIME, HAS_HEADERS, HAS_KEY_BYTES } from '../../wire/message/kafka-properties.ts'
 import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../wire/message/layout.ts'
 import { encodeProperties, type MessageProperties } from '../../wire/message/message.ts'
 import { binaryAt, binaryTag, headerBytes, Tag, writeHeader } from '../../wire/values/tokens.ts'
@@ -19,10 +19,6 @@ import { type ProducedRecord, readField, writeField } from './format.ts'
 
 /** Roughly how many bytes a converted message needs in addition to the Kafka record's value. */
 export const MESSAGE_BYTES = 32
-
-export { FIXED_BYTES, HAS_APPEND_TIME }
-export const HAS_KEY_BYTES = 2
-export const HAS_HEADERS = 4
 
 const HASH_PREFIX = 'sha256:'
 /**

@@ -346,6 +346,10 @@ describe('meshmq queue and cluster', () => {
     await mesh('pub', 'made.by.hand', 'x')
     expect(await statsOf('made')).toMatchObject({ durable: true, ready: 1, bindings: ['made.#'] })
     expect(await mesh('queue', 'unbind', 'made', 'made.#')).toEqual(silent)
+    expect(await mesh('queue', 'unbind', 'made', 'made.#')).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("'made' has no binding 'made.#'"),
+    })
     await mesh('pub', 'made.by.hand', 'x', '--no-require-queue')
     expect(await statsOf('made')).toMatchObject({ ready: 1, bindings: [] })
     expect(await mesh('queue', 'delete', 'made')).toEqual(silent)

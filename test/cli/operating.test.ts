@@ -176,6 +176,10 @@ it('adds, lists and removes virtual hosts', async () => {
   for (const body of ['dropped', 'kept']) await orders.send(body)
   expect(await mesh('vhost', 'add', 'shop')).toMatchObject({ code: 1, stderr: expect.stringContaining('shop.orders') })
   await mesh('vhost', 'add', 'shop', '--adopt')
+  expect(await mesh('vhost', 'add', 'shop')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('exists already'),
+  })
   expect((await mesh('vhost', 'ls')).stdout).toMatch(/^shop +shop\. +1 +0$/m)
   expect((await mesh('vhost', 'rm', 'shop')).code).toBe(1)
   expect((await mesh('vhost', 'rm', 'shop', '--force')).stderr).toContain("dead letters of 'shop' remain")

@@ -50,6 +50,7 @@ describe('the settings of a stream', () => {
     expect(await mesh('stream', 'declare', 'orders', ...flags)).toEqual(silent)
     expect(await mesh('stream', 'bind', 'orders', 'c.*')).toEqual(silent)
     expect(await mesh('stream', 'unbind', 'orders', 'b')).toEqual(silent)
+    expect((await mesh('stream', 'unbind', 'orders', 'b')).stderr).toContain("'orders' has no binding 'b'")
     for (const body of [1, 2, 3]) await client.publish('a.x', body, { key: 'jo' })
     await client.publish('a.x', 4, { delayMs: 3_600_000 })
     const now = await stats()

@@ -48,3 +48,6 @@ export async function failAction(place: Page | Locator, button: string, fields: 
   await dialog.getByRole('button', { name: 'Cancel' }).click()
   return error
 }
+
+/** Opens another page, such as `queues/jobs`, in the same tab. */
+export const visit = (page: Page, route: string) => page.goto(new URL(`#/${route}`, page.url()).href)

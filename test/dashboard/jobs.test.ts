@@ -28,9 +28,19 @@ it("A problem leads to BullMQ's failed job, tasks show their arguments, and user
     hasText: `3 BullMQ jobs failed in the last hour, most often with: ${HTML}`,
   })
   await failed.getByRole('link').click()
+  await page.getByRole('row', { name: /^1 send timeout 1 / }).waitFor()
+  expect(await page.locator('td.bad').allInnerTexts()).toEqual([HTML, HTML, 'timeout'])
+  await go(page, 'Queues')
   await page.getByRole('row', { name: /^bull:mail .* 1 × timeout 60 0 0 0 0 0 3$/ }).waitFor()
   await click(HTML)
   await page.getByRole('row', { name: `failedReason ${HTML}` }).waitFor()
+  expect(
+    await page
+      .getByRole('row', { name: /^stacktrace/ })
+      .locator('pre')
+      .innerText(),
+  ).toContain(`Error: ${HTML}\n    at `)
+  await page.getByRole('row', { name: /^finishedOn \d+ \w+ \d{4}/ }).waitFor()
 
   await go(page, 'Queues')
   await click('60')

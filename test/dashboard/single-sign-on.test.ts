@@ -136,6 +136,14 @@ it("The page asks which of several users to be, and typed credentials win over t
   expect(await page.getByRole('banner').innerText()).not.toContain('corp:')
 })
 
+it('Any of more than twenty users that trust a token can be chosen', async () => {
+  const { admin, proxy } = await withProxy()
+  for (let n = 10; n < 35; n++) await admin.setUser(`team${n}`, { trust: { 'corp:sub=ann': true } })
+  const page = await openDashboard(proxy.url)
+  await page.getByRole('button', { name: 'Continue as team34' }).click()
+  await shows(page, 'team34 corp:ann')
+})
+
 it('The page says when no user trusts the token, or trusts it no longer', async () => {
   const { admin, proxy } = await withProxy()
   const page = await openDashboard(proxy.url)

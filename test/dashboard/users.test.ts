@@ -164,7 +164,7 @@ it('An administrator adds a user with a trust rule, adds another rule, and revok
   await dialog.getByLabel('an identity').check()
   await dialog.getByLabel('Trust rule').fill(first)
   await dialog.getByRole('button', { name: 'Add user' }).click()
-  await sees(page, 'staff can log in')
+  await sees(page, 'staff is added. Warning: the node n1 does not know the issuer')
   const details = await openAsOperator('users/staff')
   await runAction(details, 'Trust an identity', { 'Trust rule': second })
   await sees(details, second)

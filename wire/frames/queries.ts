@@ -11,7 +11,7 @@ import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/
 import type { FlowPage } from '../model/flow.ts'
 import type { JobChange, JobRow, SeenJob } from '../model/job.ts'
 import type { BucketStatus, BucketTask, TaskProgress } from '../model/management/bucket.ts'
-import type { BullmqQueuePage } from '../model/management/bullmq.ts'
+import type { BullmqFailedJobs, BullmqQueuePage } from '../model/management/bullmq.ts'
 import type { ClusterStatus } from '../model/management/cluster-status.ts'
 import type { GroupDetails, GroupPage, SeekPlan } from '../model/management/groups.ts'
 import type { RedisUsage } from '../model/management/keyspace.ts'
@@ -53,6 +53,8 @@ export interface QueryTypes {
   consumers: [Max, QueueConsumer[]]
   inFlight: [Max, HeldMessage[]]
   deadLetters: [NoFields, DeadLetterCount[]]
+  /** Names the queues that hold dead letters, or only those from `origin`. */
+  deadLetterQueues: [Pick<DeadLetterFields, 'origin'>, string[]]
   peek: [Max & DeadLetterFields, OutgoingDelivery[]]
   list: [ListFields, MessagePage]
   locate: [LocateFields, MessagePage]
@@ -60,6 +62,8 @@ export interface QueryTypes {
   job: [JobFields, JobRow[]]
   /** A long poll that ends when the job differs from what the client has seen. */
   jobChange: [Pick<JobFields, 'message' | 'waitMs' | 'isRepeated'> & SeenJob, JobChange]
+  /** Names the queues that keep a result of the job. */
+  resultQueues: [Pick<JobFields, 'message'>, string[]]
   jobs: [Pick<JobFields, 'max' | 'messages'>, JobRow[]]
   /** `flow` and `childResults` answer with null if the queue has no such job in a flow. */
   flow: [FlowFields, FlowPage | null]
@@ -91,6 +95,11 @@ export interface QueryTypes {
   /** `search` is a prefix of names. */
   redisKeys: [Max & Paging & Pick<SortedPaging, 'search'>, RedisKeyPage]
   redisKey: [Pick<SortedPaging, 'max' | 'offset'>, RedisKeyContent | null]
+  /** The Redis ids at these offsets of a stream on disk. Empty unless the stream belongs to Redis or has its groups. */
+  entryIds: [{ readonly offsets?: readonly number[] }, string[]]
+  /** The offset of the first entry from this id on. In a stream in memory it is the number of earlier entries. */
+  entryOffset: [{ readonly entryId?: string }, number]
+  bullmqFailedJobs: [Pick<SortedPaging, 'max' | 'offset'>, BullmqFailedJobs]
   bullmqQueues: [Pick<SortedPaging, 'max' | 'offset' | 'search'>, BullmqQueuePage]
 
   // Queries about routing and schedules.

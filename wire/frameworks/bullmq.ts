@@ -2,7 +2,7 @@
  * Reads the state of BullMQ's queues from their Redis keys. The work for a queue does not depend on the number of its
  * jobs. All keys of a queue begin with its prefix and its name, such as `bull:emails`.
  */
-import type { BullmqCounts, BullmqFailure, BullmqQueue } from '../model/management/bullmq.ts'
+import type { BullmqCounts, BullmqFailedJobs, BullmqFailure, BullmqQueue } from '../model/management/bullmq.ts'
 import { truncate } from '../values/truncate.ts'
 
 /** Reads keys by their names in the cluster. A key that is missing or has another type counts as empty. */
@@ -11,8 +11,8 @@ export interface KeyReader {
   fieldOf(hash: string, field: string): string | undefined
   countBelow(sortedSet: string, score: number): number
   lowestScoreOf(sortedSet: string): number | undefined
-  /** Returns the names of the keys that consist of `prefix` and one of the set's `count` highest members, highest first. */
-  highestKeysOf(sortedSet: string, count: number, prefix: string): string[]
+  /** Returns the names of the keys that consist of `prefix` and one of `count` members, from the highest but `skipped` down. */
+  highestKeysOf(sortedSet: string, count: number, prefix: string, skipped?: number): string[]
   /** A number that changes with each write to the key. */
   revisionOf(name: string): number | undefined
 }
@@ -74,11 +74,61 @@ export function unattendedMsOf(keys: KeyReader, row: BullmqQueue, wallMs: number
 export function failuresOf(keys: KeyReader, queue: string, mayRead: (name: string) => boolean): BullmqFailure[] {
   const byReason = new Map<string, BullmqFailure>()
   for (const key of keys.highestKeysOf(`${queue}:failed`, FAILED_JOBS_READ, `${queue}:`).filter(mayRead)) {
-    const reason = truncate(keys.fieldOf(key, 'failedReason') || '(no reason)', REASON_CHARS_MAX)
+    const reason = reasonOf(keys, key)
     const known = byReason.get(reason) ?? { reason, jobs: 0, ...(key.length <= NAME_CHARS_MAX && { key }) }
     byReason.set(reason, { ...known, jobs: known.jobs + 1 })
   }
   return [...byReason.values()].sort((a, b) => b.jobs - a.jobs).slice(0, REASONS_MAX)
+}
+
+export function failedJobsOf(
+  keys: KeyReader,
+  queue: string,
+  { offset, max }: Readonly<Record<'offset' | 'max', number>>,
+  mayRead: (name: string) => boolean,
+): BullmqFailedJobs {
+  const failed = stateKeyOf(queue, 'failed')
+  const jobs = keys
+    .highestKeysOf(failed, max, `${queue}:`, offset)
+    .filter(mayRead)
+    .map((key) => {
+      // Before version 5, BullMQ calls the field `atm` `attemptsMade`.
+      const attempts = Number(keys.fieldOf(key, 'atm') ?? keys.fieldOf(key, 'attemptsMade'))
+      const failedMs = timeOfJobField('finishedOn', keys.fieldOf(key, 'finishedOn'))
+      const name = truncate(keys.fieldOf(key, 'name') ?? '', REASON_CHARS_MAX)
+      return {
+        key,
+        name,
+        reason: reasonOf(keys, key),
+        ...(attempts >= 0 && { attempts }),
+        ...(failedMs !== undefined && { failedMs }),
+      }
+    })
+  return { total: keys.lengthOf(failed), jobs }
+}
+
+function reasonOf(keys: KeyReader, job: string): string {
+  return truncate(keys.fieldOf(job, 'failedReason') || '(no reason)', REASON_CHARS_MAX)
+}
+
+/** Whether a hash with these fields is a job. */
+export function isJob(fields: readonly (string | undefined)[]): boolean {
+  return ['opts', 'data', 'timestamp'].every((field) => fields.includes(field))
+}
+
+/** Milliseconds since 1970, if the field of a job is one of its times. */
+export function timeOfJobField(field: string | undefined, value = ''): number | undefined {
+  const isTime = field === 'timestamp' || field === 'processedOn' || field === 'finishedOn'
+  return isTime && /^\d{1,15}$/.test(value) ? Number(value) : undefined
+}
+
+/** The stack traces of a job's attempts, if this is the field that holds them. */
+export function tracesOfJobField(field: string | undefined, value: string): string[] | undefined {
+  try {
+    return field === 'stacktrace' ? (JSON.parse(value) as unknown[]).map(String) : undefined
+  } catch {
+    return undefined
+  }
 }
 
 /** The name of the key that lists the ids of a queue's jobs in this state. */

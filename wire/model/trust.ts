@@ -173,3 +173,22 @@ function textOf(value: unknown): string | undefined {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? String(value) : undefined
   return typeof value === 'string' || typeof value === 'boolean' ? String(value) : undefined
 }
+
+/**
+ * Warnings about rules that may match nobody. They are no errors, since the node may learn an issuer later, and a claim
+ * may contain `*`, as a certificate's host name does.
+ */
+export function trustWarnings(
+  rules: readonly string[],
+  { node, issuers = [] }: { readonly node: string; readonly issuers?: readonly string[] },
+): string[] {
+  const unknown = [...new Set(rules.map(issuerOfRule))].filter((issuer) => !issuers.includes(issuer))
+  const ofIssuers = unknown.map((issuer) => {
+    const fix = issuer === CERTIFICATE_ISSUER ? "set its option 'tls.clientCa'" : "add it to its option 'issuers'"
+    return `warning: the node ${node} does not know the issuer '${issuer}', and accepts no such login until you ${fix}`
+  })
+  const ofWildcards = rules
+    .filter((rule) => rule.includes('*'))
+    .map((rule) => `warning: trust rules have no wildcards, so '${rule}' matches only a literal '*'`)
+  return [...ofIssuers, ...ofWildcards]
+}

@@ -56,6 +56,7 @@ export class ConnectionLogin {
   #hasCertificate: boolean
   #certificateLogin: Promise<unknown> | undefined
   #credentialsId = ''
+  readonly #name: () => Buffer | undefined
   /** Settles when the most recent attempt to log in has ended. */
   #attempt: Promise<unknown> | undefined
   #cancelTimer = () => {}
@@ -65,7 +66,8 @@ export class ConnectionLogin {
    * has no leader or the user was changed. It is also called if the node cannot check a login, since the client's next
    * commands would get NOAUTH, which no client retries.
    */
-  constructor(host: AdapterHost, socket: Socket, onLost: () => void) {
+  constructor(host: AdapterHost, socket: Socket, onLost: () => void, name: () => Buffer | undefined = () => undefined) {
+    this.#name = name
     this.#host = host
     this.#socket = socket
     this.#isLoopback = isLoopbackHost(socket.remoteAddress ?? '')
@@ -226,7 +228,10 @@ export class ConnectionLogin {
     try {
       // `limitsOutput` exempts this client from the gateway's limit on unread output, which a single reply may exceed.
       // The adapter limits output itself: it runs no further request until the client has read its replies.
-      client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60), { limitsOutput: true })
+      client = await this.#host.logIn(this.#socket, login, listedName(name), {
+        limitsOutput: true,
+        clientName: () => listedName(this.#name()?.toString() ?? ''),
+      })
       user = this.#host.loginOf(RawClient.of(client).session)
     } catch (error) {
       void client?.close().catch(() => {})
@@ -249,4 +254,8 @@ export class ConnectionLogin {
   async #watch(client: Client): Promise<void> {
     for await (const { type } of client.status()) if (type === 'closed' && this.#client === client) this.#onLost()
   }
+}
+
+function listedName(name: string): string {
+  return `redis ${name}`.trim().slice(0, 60)
 }

@@ -104,6 +104,8 @@ export interface LoginOptions {
   readonly limitsOutput?: boolean
   /** Describes an AMQP connection for the list of connections. */
   readonly describeAmqp?: () => SocketDetails['amqp']
+  /** The client's present name for that list, if the client can change it. */
+  readonly clientName?: () => string | undefined
 }
 
 export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {

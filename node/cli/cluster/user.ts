@@ -21,6 +21,7 @@ import {
   type QuotaChanges,
   type UserQuotas,
 } from '../../../wire/model/quotas.ts'
+import { trustWarnings } from '../../../wire/model/trust.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
@@ -28,7 +29,7 @@ import { readNewPassword } from '../io/password-prompt.ts'
 import { parseSize } from '../io/size.ts'
 import { canActions, canKinds, explain, withClaims } from './user-can.ts'
 import { allow, deny } from './user-permissions.ts'
-import { checkDroppedRules, type TrustOptions, trustChangesOf, trustWarnings } from './user-trust.ts'
+import { checkDroppedRules, type TrustOptions, trustChangesOf } from './user-trust.ts'
 
 const TOKEN_BYTES = 32
 
@@ -154,6 +155,7 @@ function addSecretOptions(command: Command): Command {
   return command
     .option('--new-password-file <file>', 'file with the new password (MESHMQ_NEW_PASSWORD; default: a prompt)')
     .option('--scram', 'let Kafka clients use the new password with SCRAM')
+    .option('--no-scram', 'do not keep SCRAM with your own new password')
     .option('--new-token <name>', 'generate a token with this name, and print it')
     .option('--access-key', 'generate an access key for SQS and SNS clients, and print it')
     .option(
@@ -298,7 +300,7 @@ async function setUser(
   options: SecretOptions,
 ): Promise<AccessKey | undefined> {
   const { admin } = client
-  const warnings = await trustWarnings(client, options)
+  const warnings = options.trust === undefined ? [] : trustWarnings(options.trust, await client.admin.cluster())
   const key = options.accessKey ? await admin.generateAccessKey() : undefined
   // Warnings are muted, because creating the first user or changing the caller's own credentials ends this connection.
   muteWarnings(client)
@@ -380,7 +382,7 @@ async function secretsOf({
 }: SecretOptions): Promise<Pick<UserChanges, 'password' | 'scram' | 'tokens'>> {
   const tokens = newToken === undefined ? {} : { [newToken]: randomBytes(TOKEN_BYTES).toString('base64url') }
   if ((newToken !== undefined || accessKey || trust) && newPasswordFile === undefined && !scram) return { tokens }
-  return { password: await readNewPassword(newPasswordFile), ...(scram && { scram }), tokens }
+  return { password: await readNewPassword(newPasswordFile), scram, tokens }
 }
 
 function permissionsOf(options: PermissionOptions): UserRights {

@@ -68,7 +68,7 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
   const { partition, offset, id, topic, timestamp, headers, contentType, correlationId, key } = message
   const body = bodyOf(message)
   if (json) {
-    const { position, deadLetters } = message
+    const { position, deadLetters, kafka } = message
     return printJson({
       partition,
       offset,
@@ -82,6 +82,7 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
       key,
       body,
       deadLetters,
+      kafka,
       task: taskOf(message),
       ...(message.deleted && { deleted: true }),
     })

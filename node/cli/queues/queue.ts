@@ -17,6 +17,7 @@ import { addInFlightCommand } from './in-flight.ts'
 import { addMoveCommand } from './move.ts'
 import { policyNote, policyRows } from './policy.ts'
 import { addSettingCommands, formatSetting } from './settings.ts'
+import { unbind } from './unbind.ts'
 
 interface QueueCommandOptions extends SessionOptions {
   readonly json?: boolean
@@ -44,9 +45,7 @@ export function addQueueCommands(program: Command): void {
   addBinding(queue, 'bind', 'store messages that match a pattern in a queue, from now on', (target, pattern) =>
     target.bind(pattern),
   )
-  addBinding(queue, 'unbind', 'remove a binding; the queue keeps its messages', (target, pattern) =>
-    target.unbind(pattern),
-  )
+  addBinding(queue, 'unbind', 'remove a binding; the queue keeps its messages', unbind)
   const purge = queue
     .command('purge')
     .description('delete the messages of a queue, except those in flight')

@@ -10,7 +10,7 @@ import { formatDuration, parseDuration } from '../io/duration.ts'
 import { nameMatches } from '../io/name-pattern.ts'
 import { example, formatBody, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { collectHeader, parseInteger } from '../io/parse.ts'
-import { describeBody } from '../io/print-message.ts'
+import { bodyOf, describeBody } from '../io/print-message.ts'
 
 interface ScheduleOptions extends SessionOptions {
   readonly json?: boolean
@@ -123,7 +123,7 @@ async function addSchedule(id: string, argument: string | undefined, options: Ad
     return await client.getSchedule(id)
   })
   if (schedule === undefined) throw notFound(id)
-  if (options.json) return printJson(schedule)
+  if (options.json) return printJson(asJson(schedule))
   await printLine(
     `${id}: ${describeRule(schedule)}, ${schedule.paused ? 'paused' : `next run at ${nextOf(schedule) ?? 'no time'}`}`,
   )
@@ -151,7 +151,7 @@ async function listSchedules(pattern: string | undefined, options: ScheduleOptio
 async function showSchedule(id: string, options: ScheduleOptions): Promise<void> {
   const schedule = await withClient(options, (client) => client.getSchedule(id))
   if (schedule === undefined) throw notFound(id)
-  if (options.json) return printJson(schedule)
+  if (options.json) return printJson(asJson(schedule))
   const { missed, priority, ttlMs, owner, lastRun, runs, skipped, problem, message } = schedule
   const fields: [string, string | number | undefined][] = [
     ...Object.entries({ rule: describeRule(schedule), to: destinationOf(schedule), missed, priority }),
@@ -163,7 +163,7 @@ async function showSchedule(id: string, options: ScheduleOptions): Promise<void>
     ...Object.entries(message?.headers ?? {}).map(([name, value]): [string, string] => {
       return ['header', `${name}: ${formatBody(value)}`]
     }),
-    ['body', message && describeBody(message.body)],
+    ['body', message && describeBody(bodyOf(message))],
   ]
   const rows = fields.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
   await printTable(['SCHEDULE', id], rows)
@@ -183,4 +183,11 @@ function destinationOf({ topic, queue }: Schedule): string {
 
 function notFound(id: string): MeshError {
   return new MeshError('NotFound', `there is no schedule '${id}'`)
+}
+
+function asJson({ message, ...schedule }: Schedule): object {
+  return {
+    ...schedule,
+    message: message && { body: bodyOf(message), headers: message.headers, contentType: message.contentType },
+  }
 }

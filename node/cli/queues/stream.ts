@@ -3,6 +3,7 @@
 import { type Command, Option } from 'commander'
 import { limits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
+import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { policyText } from '../../../wire/model/policies/policy.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -15,6 +16,7 @@ import { addReadCommand } from '../messages/read.ts'
 import { policyRows } from './policy.ts'
 import { addReadOptions } from './queue.ts'
 import { addRetentionOptions, formatRetention, keepsLess, type RetentionOptions, retentionOf } from './retention.ts'
+import { unbind } from './unbind.ts'
 
 type Flags = SessionOptions & { readonly [Flag in 'json' | 'local' | 'yes']?: boolean }
 
@@ -89,7 +91,9 @@ export function addStreamCommands(program: Command): void {
       .argument('<pattern>', 'a topic; * stands for one word, # for any number')
       .addHelpText('after', example(`meshmq stream ${change} orders 'orders.#'`))
     addSessionOptions(command).action((name: string, pattern: string, options: SessionOptions) =>
-      withClient(options, (client) => client.stream(name)[change](pattern)),
+      withClient(options, (client) =>
+        change === 'bind' ? client.stream(name).bind(pattern) : unbind(client.stream(name), pattern),
+      ),
     )
   }
   addAppendCommand(stream)
@@ -187,7 +191,9 @@ async function deleteStream(name: string, options: Flags): Promise<void> {
   await withClient(options, async (client) => {
     const { messages, delayed } = await client.stream(name).stats({ consistent: true })
     const count = messages + delayed
-    if (count > 0 && !options.yes && process.stdin.isTTY) {
+    if (name === VALUE_STORE && !options.yes && process.stdin.isTTY) {
+      await confirm(`'${name}' holds the keys of Redis clients, such as all jobs of BullMQ. Delete them all?`)
+    } else if (count > 0 && !options.yes && process.stdin.isTTY) {
       await confirm(`Delete the stream '${name}' with its ${count} messages?`)
     }
     await client.stream(name).delete()

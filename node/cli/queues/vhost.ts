@@ -49,7 +49,13 @@ async function addVirtualHost(name: string, options: Flags): Promise<void> {
   const { adopt, description, defaultQueueType } = options
   const given = { ...(description !== undefined && { description }), ...(defaultQueueType && { defaultQueueType }) }
   const metadata = Object.keys(given).length > 0 ? given : undefined
-  await withClient(options, (client) => client.admin.addVirtualHost(name, { adopt, metadata }))
+  await withClient(options, async ({ admin }) => {
+    // An admin may lack the permission to list them.
+    const before = metadata === undefined ? await admin.virtualHosts().catch(() => []) : []
+    await admin.addVirtualHost(name, { adopt, metadata })
+    if (before.some((host) => host.name === name))
+      printNote(`nothing has changed: the virtual host '${name}' exists already`)
+  })
 }
 
 async function listVirtualHosts(options: Flags): Promise<void> {

@@ -43,7 +43,7 @@ export interface Members {
    * fields if its node does not answer.
    */
   describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]>
-  /** Finds the sessions whose protocol or address contains the text. */
+  /** Finds the sessions whose protocol, address or Redis client name contains the text. */
   search(text: string): Promise<ReadonlySet<number>>
   /** Finds one of the streams that a client follows without a group, or may follow at a member that does not answer. */
   followed(streams: readonly number[]): Promise<{ readonly stream: number; readonly use: string } | undefined>

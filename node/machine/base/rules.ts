@@ -365,6 +365,8 @@ const firstVersions = {
   sparesOtherProtocols: 10,
   /** `ifUnused` and `strict` share one definition of use (commands/deletion/in-use.ts), and `deleteStream` accepts `ifUnused`. */
   sharesDefinitionOfUse: 10,
+  /** The SDK cannot delete an exchange to which the dead letters of a queue lead. */
+  keepsDeadLetterExchanges: 10,
   /** The override of a queue's exact name is removed when a user with `manage` deletes the queue. */
   endsOverridesWithQueues: 10,
   /** No trim empties a protected stream, and no new limit removes the stored messages of a protected queue or stream. */

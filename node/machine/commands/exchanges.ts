@@ -24,6 +24,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
+import { deadLetterExchangeRejection } from './deletion/in-use.ts'
 import { foreignBindingRejection, foreignExchangeRejection, recordBinding } from './deletion/protocol-use.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams/streams.ts'
@@ -115,8 +116,10 @@ export function deleteExchange(
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
   if (exchange.isBuiltIn) return reserved(state, name)
-  const foreign = foreignExchangeRejection(state, session, exchange)
-  if (foreign !== undefined) return foreign
+  const rejection =
+    foreignExchangeRejection(state, session, exchange) ??
+    (ifUnused ? undefined : deadLetterExchangeRejection(state, session, exchange))
+  if (rejection !== undefined) return rejection
   if (ifUnused && exchange.bindings.size > 0) {
     return { code: 'Precondition', message: `the exchange '${name}' is in use: bindings lead from it` }
   }

@@ -67,11 +67,15 @@ function viewOf(state: State, group: KafkaGroup, stream: Stream): GroupView {
     },
     summary() {
       const { lag, missed = 0, oldestMs } = statsOf(group, stream)
+      let uncommitted = 0
+      for (const [number, partition] of stream.partitions.entries())
+        if ((committed?.get(number)?.offset ?? -1) < 0) uncommitted += partition.countFrom(partition.first)
       return {
         kind: 'kafka',
         stream: stream.name,
         group: name,
         lag,
+        ...(uncommitted > 0 && { uncommitted }),
         missed,
         members: members.size,
         ...(oldestMs !== undefined && { oldestMs }),

@@ -26,7 +26,11 @@ export class KeyInspector {
     const ttlMs = Math.ceil((state.downtime.expiryOf(row) ?? keyExpiresMs(objectAt(state, name))) - nowMs)
     if (ttlMs <= 0) return undefined
     const key = { name, ...(Number.isFinite(ttlMs) && { ttlMs }) }
-    if (kind === 'list') return { ...key, type: kind, form: 'queue', length: listLength(state.queues.get(name)!) }
+    if (kind === 'list') {
+      const queue = state.queues.get(name)!
+      const order = queue.pushedAt === 'left' && { isNewestFirst: true }
+      return { ...key, type: kind, form: 'queue', length: listLength(queue), ...order }
+    }
     if (kind === 'stream') {
       const partition = state.streams.get(name)!.partitions[0]!
       const length = streamLength(state, partition)

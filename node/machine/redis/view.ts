@@ -246,6 +246,12 @@ export class RedisView {
     return stream?.defaults?.protocol === Protocol.redis && !hasDependents(this.#state, stream)
   }
 
+  /** Whether operators know the entries of this stream by their Redis ids. */
+  showsEntryIds(name: string): boolean {
+    const stream = this.#state.streams.get(name)
+    return stream !== undefined && (stream.defaults?.protocol === Protocol.redis || stream.redisGroups.size > 0)
+  }
+
   formOf(name: string): KeyForm {
     return formOf(this.#state, name)
   }

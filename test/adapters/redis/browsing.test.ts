@@ -1,7 +1,12 @@
 /** Tests the browser for Redis keys, in the SDK and the CLI, and the tasks that the CLI shows. */
-import { expect, it } from 'vitest'
+
+import { expect, it, onTestFinished, vi } from 'vitest'
 import type { Client } from '../../../client/index.ts'
+import { RawClient } from '../../../client/raw/index.ts'
+import { SegmentReader } from '../../../node/streams/segment-reader.ts'
+import { limits } from '../../../wire/limits.ts'
 import { runCli } from '../../cli/run-cli.ts'
+import { eventually } from '../../support/eventually.ts'
 import { redisAt, useCluster } from './cluster.ts'
 
 const token = 'the-long-token-of-root'
@@ -127,4 +132,36 @@ it('The CLI shows keys and tasks, and escapes control characters also in a pipe'
   const [message] = JSON.parse((await run('message ls rq:queue:low --json')).stdout).messages
   expect(message).toMatchObject({ body: 'ab-1', task: { framework: 'RQ', name: 'mail.send', arguments: '7' } })
   expect((await run(`message show rq:queue:low ${message.id}`)).stdout).toMatch(/^task +mail\.send\(7\)$/m)
+})
+
+it('The ids and offsets of entries are found in segments too, for users who may read the stream', async () => {
+  const [redis, client] = [redisOf(), await root()]
+  await client.stream('sealed').declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })
+  await redis.xgroup('CREATE', 'sealed', 'g', '0')
+  await redis
+    .pipeline(Array.from({ length: 3_000 }, (_, n) => ['xadd', 'sealed', `${2 * n + 2}-1`, 'f', 'v'.repeat(100)]))
+    .exec()
+  const raw = RawClient.of(client)
+  const reads = vi.spyOn(SegmentReader.prototype, 'read')
+  onTestFinished(() => reads.mockRestore())
+  await eventually(
+    async () => (await raw.query('entryIds', { name: 'sealed', offsets: [77] })) && reads.mock.calls.length > 0,
+  )
+  expect(await raw.query('entryIds', { name: 'sealed', offsets: [0, 77, 2_999, 3_000] })).toEqual([
+    '2-1',
+    '156-1',
+    '6000-1',
+    '',
+  ])
+  for (const [entryId, offset] of [
+    ['0-0', 0],
+    ['156-1', 77],
+    ['156-2', 78],
+    ['9000-0', 3_000],
+  ] as const)
+    expect(await raw.query('entryOffset', { name: 'sealed', entryId })).toBe(offset)
+  await client.admin.setUser('outsider', { password: token, rights: { observe: true, read: ['other'] } })
+  const outsider = RawClient.of(await mesh().client('n1', { user: 'outsider', password: token }))
+  for (const what of ['entryIds', 'entryOffset', 'bullmqFailedJobs'] as const)
+    await expect(outsider.query(what, { name: 'sealed' })).rejects.toMatchObject({ code: 'Forbidden' })
 })

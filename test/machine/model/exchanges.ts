@@ -91,6 +91,8 @@ export function applyExchangeCommand(
     if (isBuiltIn(model, name)) return rejected('Forbidden')
     if (isOfAmqp(model, session) && known!.protocol !== undefined) return rejected('Precondition')
     if (command.ifUnused && model.bindings.some((way) => way.from === name)) return rejected('Precondition')
+    const isGuarded = model.machineVersion >= 10 && session.protocol === 'sdk' && !command.ifUnused
+    if (isGuarded && getsDeadLetters(model, name)) return rejected('Precondition')
     deleteExchange(model, name)
     return undefined
   }
@@ -324,4 +326,19 @@ function matchesHeaders(wanted: Record<string, unknown>, headers: Record<string,
   const names = Object.keys(others).filter((name) => !name.startsWith('x-') || String(way).endsWith('-with-x'))
   const equal = names.filter((name) => name in headers && [headers[name], null].includes(others[name] as null))
   return String(way).startsWith('any') ? equal.length > 0 : equal.length === names.length
+}
+
+/** Whether the dead letters of a queue can reach the exchange, whatever their keys. */
+function getsDeadLetters(model: ModelState, exchange: string): boolean {
+  return model.queues.some((queue) => {
+    const route = model.settingOf(queue, 'deadLetter')
+    if (typeof route !== 'object' || 'drop' in route) return false
+    return reachedFrom(model, 'topic' in route ? 'amq.topic' : route.exchange).has(`*${exchange}`)
+  })
+}
+
+export function reachedFrom(model: ModelState, exchange: string | undefined): Set<string> {
+  const reached = new Set([`*${exchange}`])
+  for (const each of reached) for (const { from, to } of model.bindings) if (`*${from}` === each) reached.add(to)
+  return reached
 }

@@ -1,7 +1,7 @@
 /** Which protocols have used a queue or stream, and whether it is in use now, in the reference model. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { wayAfterDelay } from './delayed-exchanges.ts'
-import { exchangeNamed, needsHeaders, queuesReached, streamsReached } from './exchanges.ts'
+import { exchangeNamed, needsHeaders, queuesReached, reachedFrom, streamsReached } from './exchanges.ts'
 import { alternateWithPolicies } from './policies.ts'
 import { isSharedSource } from './spared.ts'
 import type { ModelQueue, ModelSession, ModelState, ModelStream } from './state.ts'
@@ -63,7 +63,6 @@ function deadLettersTo(model: ModelState, queue: ModelQueue, target: Target): bo
 
 /** Whether bindings lead from the exchange to the target, whatever their keys. */
 function mayLeadTo(model: ModelState, exchange: string | undefined, target: Target): boolean {
-  const reached = new Set([`*${exchange}`])
-  for (const each of reached) for (const { from, to } of model.bindings) if (`*${from}` === each) reached.add(to)
+  const reached = reachedFrom(model, exchange)
   return reached.has(`#${target.name}`) || (reached.has('*amq.topic') && target.patterns.size > 0)
 }

@@ -53,3 +53,17 @@ export interface BullmqQueuePage {
   /** The queues of this page, sorted by name. */
   readonly queues: readonly BullmqQueue[]
 }
+
+/** The answer to the query `bullmqFailedJobs`: the newest first, as far as the user may read them. */
+export interface BullmqFailedJobs {
+  readonly total: number
+  readonly jobs: readonly {
+    /** The name of the job's Redis key. */
+    readonly key: string
+    readonly name: string
+    readonly reason: string
+    /** Absent if the job's key lacks the field. */
+    readonly attempts?: number
+    readonly failedMs?: number
+  }[]
+}

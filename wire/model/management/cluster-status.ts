@@ -24,6 +24,7 @@ export interface ClusterStatus {
   readonly login?: {
     readonly user: string
     readonly identity?: string
+    readonly hasScram?: boolean
     readonly placeholders?: Readonly<Record<string, string>>
   }
   /** The node option `clusterName`. */

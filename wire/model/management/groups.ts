@@ -21,6 +21,11 @@ export interface GroupSummary {
   readonly inMemory?: true
   /** The number of messages that the group has yet to deliver, or for Kafka to commit. */
   readonly lag: number
+  /**
+   * Only for Kafka: the number of messages in partitions without a committed offset. Its consumers choose where they
+   * start, so the true lag is unknown, and up to this much higher than `lag`. Absent if there are none.
+   */
+  readonly uncommitted?: number
   /** The number of messages that were delivered and not acknowledged. Absent for Kafka, which does not track them. */
   readonly inFlight?: number
   /** The number of members or consumers. A consumer of Redis counts until it is deleted. */

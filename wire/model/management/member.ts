@@ -40,6 +40,8 @@ export interface NodeResources {
  * answer.
  */
 export interface SocketDetails {
+  /** Only for Redis: the client's present name, which replaces the one that it had at its login. */
+  readonly client?: string
   /** `sdk`, `http`, or the name of an adapter: `amqp`, `kafka`, `redis` or `sqs`. */
   readonly protocol?: string
   /** The client's IP address and port. Absent for a client in the node's process. */
@@ -77,7 +79,7 @@ export interface SocketDetails {
 export type MemberQuery =
   | { readonly kind: 'resources' }
   | { readonly kind: 'describe'; readonly sessions: readonly number[] }
-  | { readonly kind: 'search'; readonly text: string }
+  | { readonly kind: 'search'; readonly text: string; readonly withNames?: boolean }
   /** Lists the Redis connections of one user, or of all if `user` is null. Since machine version 7. */
   | { readonly kind: 'redisClients'; readonly user: string | null }
   /** Asks for the digest of the Lua scripts' results as of the log entry `index`. Since machine version 7. */

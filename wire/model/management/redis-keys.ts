@@ -10,6 +10,8 @@ export interface RedisKey {
   readonly form: 'resident' | 'disk' | 'queue' | 'stream'
   /** The number of elements, fields or entries. Absent for a string. */
   readonly length?: number
+  /** True for a queue whose list was filled from the left. `LRANGE` then begins with its newest message. */
+  readonly isNewestFirst?: boolean
   /** The size of the content, bytes. Absent for a queue. */
   readonly bytes?: number
   /** The time until the key expires, milliseconds. Absent without a TTL. */

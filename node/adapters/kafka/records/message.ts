@@ -2,22 +2,17 @@
  * Converts the messages of the cluster to Kafka's records. node/record-batches/message.ts has the opposite direction, and
  * describes how a message keeps the fields of a record.
  */
+
 import type { DeadLetterNotice, OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import { historyOf } from '../../../../wire/message/dead-letter-history.ts'
+import { FIXED_BYTES, HAS_APPEND_TIME, HAS_HEADERS, HAS_KEY_BYTES } from '../../../../wire/message/kafka-properties.ts'
 import { PROPERTIES_AT } from '../../../../wire/message/layout.ts'
 import type { MessageProperties } from '../../../../wire/message/message.ts'
 import { bodyOffsetOf } from '../../../../wire/message/raw-message.ts'
 import { binaryAt, Tag } from '../../../../wire/values/tokens.ts'
 import { ByteReader, ByteWriter, DecodeError } from '../../../record-batches/bytes.ts'
 import { isTimestamp, type KafkaRecord, readField, writeField } from '../../../record-batches/format.ts'
-import {
-  FIXED_BYTES,
-  HAS_APPEND_TIME,
-  HAS_HEADERS,
-  HAS_KEY_BYTES,
-  isKafkaMessage,
-  NAME_END,
-} from '../../../record-batches/message.ts'
+import { isKafkaMessage, NAME_END } from '../../../record-batches/message.ts'
 import { convertMessage } from '../../shared/body.ts'
 import { jsonOf } from '../../shared/json.ts'
 

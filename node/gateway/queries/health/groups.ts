@@ -1,4 +1,5 @@
 /** Answers the queries about groups of all kinds: `groupPage`, `group` and `seekPlan`. */
+
 import { MeshError } from '../../../../wire/errors.ts'
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import {
@@ -11,15 +12,16 @@ import {
   type SeekPlan,
 } from '../../../../wire/model/management/groups.ts'
 import { idText } from '../../../../wire/redis/entry-id.ts'
-import { type GroupView, idAt, type Machine, type StreamSegment } from '../../../machine/index.ts'
+import type { GroupView, Machine } from '../../../machine/index.ts'
 import type { PartitionReader } from '../../reads/partition-reader.ts'
 import { keyFor, searching, topKOf } from '../listings.ts'
 import type { QueryPermissions } from '../permissions.ts'
+import { readEntryId } from '../redis/entry-ids.ts'
 import { longest, type Progress } from './progress.ts'
 
 const sortKeys: Record<(typeof GROUP_ORDERS)[number], (row: GroupSummary) => number> = {
   name: () => 0,
-  lag: ({ lag }) => lag,
+  lag: ({ lag, uncommitted = 0 }) => lag + uncommitted,
   inFlight: ({ inFlight = 0 }) => inFlight,
   members: ({ members }) => members,
   stalled: ({ stalledMs = -1 }) => stalledMs,
@@ -69,23 +71,16 @@ export class GroupQueries {
     if (view.kind !== 'redis') return plan
     const offset = plan.offsets[0]!
     const [previous, next] = [offset - 1, offset].map((each) => health.entryIdAt(view.stream.name, each))
-    const before = await this.#readId(previous!, offset - 1).catch((error: MeshError) => {
+    const before = await readEntryId(this.#source, previous!, offset - 1).catch((error: MeshError) => {
       if (error.code !== 'OffsetGone') throw error
     })
     if (typeof before === 'bigint') return { ...plan, lastId: idText(before) }
     // A Redis group's position is the id of the stream entry before the seek target, but that entry cannot be read. Use
     // the id of the next readable entry minus 1 instead.
-    let after = await this.#readId(next!, offset)
+    let after = await readEntryId(this.#source, next!, offset)
     while (typeof after !== 'bigint')
-      after = await this.#readId(health.entryIdAt(view.stream.name, after.lostUntil), after.lostUntil)
+      after = await readEntryId(this.#source, health.entryIdAt(view.stream.name, after.lostUntil), after.lostUntil)
     return { ...plan, lastId: idText(after > 0n ? after - 1n : 0n) }
-  }
-
-  async #readId(place: bigint | StreamSegment, offset: number): Promise<bigint | { readonly lostUntil: number }> {
-    if (typeof place === 'bigint') return place
-    for await (const range of this.#source.partitions.pinnedRanges(place, offset, offset + 1))
-      return 'lostUntil' in range ? range : idAt(range, offset)
-    throw new MeshError('OffsetGone', `the offset ${offset} has been removed`)
   }
 
   /**

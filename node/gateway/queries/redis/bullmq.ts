@@ -73,7 +73,7 @@ export class BullmqQueues {
   }
 }
 
-function readerOf(machine: Machine, wallMs: number): KeyReader {
+export function readerOf(machine: Machine, wallMs: number): KeyReader {
   const sortedSet = (name: string) => {
     const value = machine.redis.keys.residentValueOf(name)
     return typeof value === 'object' && value.type === 'zset' ? value : undefined
@@ -88,9 +88,10 @@ function readerOf(machine: Machine, wallMs: number): KeyReader {
       const content = typeof value === 'object' && value.type === 'hash' ? value.get(field) : undefined
       return content && displayText(content.slice(0, FIELD_BYTES_MAX))
     },
-    highestKeysOf(name, count, prefix) {
+    highestKeysOf(name, count, prefix, skipped = 0) {
       const set = sortedSet(name)
-      const members = set?.slice(Math.max(0, set.size - count), set.size).reverse() ?? []
+      const end = Math.max(0, (set?.size ?? 0) - skipped)
+      const members = set?.slice(Math.max(0, end - count), end).reverse() ?? []
       const start = bytesOfName(withoutDatabase(prefix))
       const keyOf = (member: string) => Buffer.concat([start, Buffer.from(member, 'latin1')])
       return members.flatMap((member) => validNameOf(keyOf(member.name), databaseOf(prefix)) ?? [])

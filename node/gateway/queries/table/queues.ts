@@ -5,7 +5,8 @@ import type { DeadLetterFields, QueryRequest } from '../../../../wire/frames/que
 import { DEAD_LETTERS, queueNameProblem } from '../../../../wire/model/names.ts'
 import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import type { MessageRef } from '../../../../wire/model/queued-message.ts'
-import type { DeadLetterFilter, MessageCopy } from '../../../machine/index.ts'
+import { inSlices } from '../../../base/time-slice.ts'
+import type { DeadLetterFilter, MessageCopy, QueueView } from '../../../machine/index.ts'
 import { count, flag, sortedPaging, strict, text } from '../../query-fields.ts'
 import { deniedReads } from '../audit.ts'
 import { findMessage } from '../find.ts'
@@ -89,6 +90,18 @@ export const queueQueries = {
     audit: 'none',
     answer: ({ name }, { machine, permissions }) =>
       machine.queues.stats(name) ? permissions.deadLetters(name) : noQueue(name),
+  },
+  deadLetterQueues: {
+    parse: { origin: text },
+    permission: filteredListing,
+    audit: 'none',
+    isLarge: true,
+    answer: ({ origin }, context) =>
+      queueNames(
+        context,
+        ({ name, deadLetters }) =>
+          deadLetters > 0 && context.permissions.deadLetters(name).some(({ queue }) => queue === (origin ?? queue)),
+      ),
   },
   peek: {
     parse: { max: count, origin: text, reason: text },
@@ -175,6 +188,19 @@ export const queueQueries = {
     wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome), query),
     answer: (query, { jobReads }, { outcome }) => jobReads.readChange(query, outcome),
   },
+  resultQueues: {
+    parse: { message: strict.message },
+    permission: filteredListing,
+    audit: 'none',
+    answer: ({ message }, context) =>
+      queueNames(
+        context,
+        ({ name }) =>
+          message !== undefined &&
+          context.machine.queues.jobs(name)?.result(message) !== undefined &&
+          context.permissions.reads(name),
+      ),
+  },
   jobs: {
     parse: { max: count, messages: strict.messages },
     permission: readsMessages,
@@ -219,4 +245,15 @@ function filterOf({ name, origin, reason }: Parsed<DeadLetterFields>, { permissi
 
 function noQueue(name: string): never {
   throw new MeshError('NotFound', queueNameProblem(name) ?? `there is no queue '${name}'`)
+}
+
+async function queueNames(
+  { machine, clock }: QueryContext,
+  isListed: (queue: QueueView) => boolean,
+): Promise<string[]> {
+  const names: string[] = []
+  await inSlices(clock, machine.queues.all(), (queue) => {
+    if (isListed(queue)) names.push(queue.name)
+  })
+  return names
 }

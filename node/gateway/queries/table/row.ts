@@ -15,6 +15,7 @@ import type { Access, User } from '../../../auth/access.ts'
 import type { SegmentReader } from '../../../streams/segment-reader.ts'
 import type { ClientSession } from '../../client-session.ts'
 import type { FieldReader } from '../../query-fields.ts'
+import type { PartitionReader } from '../../reads/partition-reader.ts'
 import type { StreamReads } from '../../reads/stream-reads.ts'
 import type { AuditRule } from '../audit.ts'
 import type { DryRuns } from '../dry-runs.ts'
@@ -80,6 +81,7 @@ export class EncodedAnswer {
 export interface QueryServices extends MessageSource {
   readonly node: QueriesNode
   readonly access: Access
+  readonly partitions: PartitionReader
   readonly listings: Listings
   readonly streams: StreamReads
   readonly groups: GroupQueries

@@ -5,11 +5,12 @@
  *
  * Queries call these functions on the live state, so the work goes to the caller's counter.
  */
+import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import { awaitsDelayed } from '../../routing/delayed-messages.ts'
 import { type Source, sourcesOf, type Target } from '../../routing/sources.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import { Queue, type State, Stream } from '../../state/state.ts'
+import { Queue, type QueueExchange, type Session, type State, Stream } from '../../state/state.ts'
 import { precondition } from '../result.ts'
 
 type Work = Pick<State, 'workUnits'>
@@ -22,6 +23,22 @@ export function inUseRejection(state: State, object: Queue | Stream, fields: Fie
   if (!state.rules.sharesDefinitionOfUse || (fields.ifUnused !== true && fields.strict !== true)) return undefined
   const use = (fields.ifUnused === true ? useOf : clientOf)(state, object, state)
   return use === undefined ? undefined : precondition(inUseText(object, use))
+}
+
+/**
+ * AMQP and SNS delete such an exchange, as their originals do. A prune sets `ifUnused`, and its dry run checks the
+ * sources.
+ */
+export function deadLetterExchangeRejection(
+  state: State,
+  session: Session,
+  exchange: QueueExchange,
+): Rejection | undefined {
+  if (!state.rules.keepsDeadLetterExchanges || session.protocol !== Protocol.sdk) return undefined
+  const [use] = sourcesOf(state, exchange, state, [...state.queues.values()])
+    .map(sourceText)
+    .sort()
+  return use === undefined ? undefined : precondition(inUseText(exchange, use))
 }
 
 export function inUseText(object: Target, use: string): string {

@@ -1,0 +1,170 @@
+/** The buttons that redrive or delete many dead letters: whole groups by origin and reason, or chosen ones. */
+import type { Client, FlowStatus, LocatedDeadLetterCount } from '../../client/browser.ts'
+import { count, counted } from '../format.ts'
+import { unlessNotFound } from '../not-found.ts'
+import { Action, failAfter } from '../parts/action.tsx'
+import { useMay } from '../permissions.ts'
+import { SECOND, usePoll } from '../poll.ts'
+import { useClient } from '../session.ts'
+import type { DeadLetterRow } from './dead-letter-pages.ts'
+
+/** One dead letter, without its content. */
+export interface Letter extends Pick<LocatedDeadLetterCount, 'deadLetterQueue' | 'queue'> {
+  readonly id: string
+  /** True if it has failed because its child in a flow has. */
+  readonly isParent: boolean
+}
+
+export type Choice = { readonly groups: readonly LocatedDeadLetterCount[] } | { readonly letters: readonly Letter[] }
+/** A call that resolves with the number of dead letters that it has changed. */
+type Step = () => Promise<number>
+
+const CONCURRENT_CALLS = 50
+/** The most queues of origin that a dialog looks up. */
+const ORIGINS_CHECKED_MAX = 50
+
+export function letterOf({ queue, message: { id, deadLetters } }: DeadLetterRow): Letter {
+  return { deadLetterQueue: queue, queue: deadLetters[0]!.queue, id, isParent: deadLetters[0]!.child !== undefined }
+}
+
+interface DeadLetterActionsProps {
+  readonly choice: Choice
+  /** Follows the verb on the buttons, such as `3 selected`. */
+  readonly subject?: string | undefined
+  /** The dead-letter queues from which nothing may be deleted. */
+  readonly isProtected: (queue: string) => boolean
+  readonly onEnd: () => void
+}
+
+export function DeadLetterActions({ choice, subject = '', isProtected, onEnd }: DeadLetterActionsProps) {
+  const client = useClient()
+  const may = useMay()
+  const items = 'groups' in choice ? choice.groups : choice.letters
+  const total = 'groups' in choice ? choice.groups.reduce((sum, { messages }) => sum + messages, 0) : items.length
+  const [origins, holders] = [
+    new Set(items.map(({ queue }) => queue)),
+    new Set(items.map((each) => each.deadLetterQueue)),
+  ]
+  const [origin] = origins
+  const letters = `${counted(total, 'dead letter')} of ${origins.size === 1 ? origin : counted(origins.size, 'queue')}`
+  const redrive = async () => {
+    const moved = await runSteps(await redriveSteps(client, choice), 'redriven').finally(onEnd)
+    const missing = moved < total && (await missingText(client, [...origins]).catch(() => ''))
+    const rest =
+      moved < total ? ` ${missing || `The other ${count(total - moved)} were gone, or are not yours to redrive.`}` : ''
+    return `${counted(moved, 'message')} redriven.${rest}`
+  }
+  const remove = async () =>
+    `${counted(await runSteps(deletionSteps(client, choice), 'deleted').finally(onEnd), 'message')} deleted.`
+  const mayDelete =
+    [...holders].every((each) => may('configure', each)) || [...origins].every((each) => may('configure', each))
+  return (
+    <>
+      {[...origins].some((each) => may('write', each)) && (
+        <Action
+          label={`Redrive ${subject}`.trim()}
+          question={`Moves ${letters} back to the ${origins.size === 1 ? 'queue' : 'queues'}. A parent in a flow fails again unless its failed children return too.`}
+          fields={<MissingOrigins origins={[...origins]} />}
+          run={redrive}
+        />
+      )}
+      {mayDelete && ![...holders].some(isProtected) && (
+        <Action
+          label={`Delete ${subject}`.trim()}
+          isDangerous
+          question={`Permanently deletes ${letters}, and ends their failed flows.`}
+          run={remove}
+        />
+      )}
+    </>
+  )
+}
+
+function MissingOrigins({ origins }: { readonly origins: readonly string[] }) {
+  const client = useClient()
+  const { value } = usePoll(() => missingText(client, origins), 2 * SECOND)
+  return value ? <p class="notice bad">{value}</p> : null
+}
+
+async function missingText(client: Client, origins: readonly string[]): Promise<string> {
+  const checked = origins.slice(0, ORIGINS_CHECKED_MAX)
+  const stats = await Promise.all(checked.map((queue) => unlessNotFound(client.queue(queue).stats())))
+  const missing = checked.filter((_, i) => stats[i] === undefined)
+  if (missing.length === 0) return ''
+  return `There is no queue ${missing.join(', ')}. Unless it is a Redis list, its dead letters stay until you declare it again, or delete them.`
+}
+
+async function runSteps(steps: readonly Step[], verb: string): Promise<number> {
+  let done = 0
+  for (const step of steps)
+    done += await (done === 0 ? step() : step().catch(failAfter(`${counted(done, 'message')} ${verb}`)))
+  return done
+}
+
+async function redriveSteps(client: Client, choice: Choice): Promise<Step[]> {
+  if ('groups' in choice) {
+    // One redrive for all origins lets the cluster return each flow as a whole.
+    return byKey(choice.groups, (group) => group.deadLetterQueue).map(([first, ...others]) => () => {
+      const origin = others.every(({ queue }) => queue === first!.queue) ? first!.queue : undefined
+      return client
+        .queue(first!.deadLetterQueue)
+        .redrive({ origin, reason: others.length === 0 ? first!.reason : undefined })
+    })
+  }
+  // A parent that returns before its children fails again at once.
+  const heights = await heightsOf(client, choice.letters)
+  const heightOf = ({ id, isParent }: Letter) => heights.get(id) ?? Number(isParent)
+  const sorted = choice.letters.toReversed().sort((a, b) => heightOf(a) - heightOf(b))
+  // The origin tells apart the copies of a message that has failed in several queues.
+  return byKey(sorted, (letter) => JSON.stringify([heightOf(letter), letter.deadLetterQueue, letter.queue])).map(
+    (batch) => () =>
+      client.queue(batch[0]!.deadLetterQueue).redrive({ ids: batch.map(({ id }) => id), origin: batch[0]!.queue }),
+  )
+}
+
+/** For the jobs in the flows of these parents: how many levels of descendants each has. */
+async function heightsOf(client: Client, letters: readonly Letter[]): Promise<Map<string, number>> {
+  const heights = new Map<string, number>()
+  const measure = ({ id, children }: FlowStatus): number => {
+    heights.set(
+      id,
+      children.reduce((most, child) => Math.max(most, measure(child) + 1), 0),
+    )
+    return heights.get(id)!
+  }
+  for (const { id, queue, isParent } of letters) {
+    const root =
+      isParent &&
+      !heights.has(id) &&
+      (await client
+        .queue(queue)
+        .flowOf(id)
+        .catch(() => undefined))
+    if (root) measure(root)
+  }
+  return heights
+}
+
+function deletionSteps(client: Client, choice: Choice): Step[] {
+  if ('groups' in choice)
+    return choice.groups.map(
+      ({ deadLetterQueue, queue: origin, reason }) =>
+        () =>
+          client.queue(deadLetterQueue).purgeDeadLetters({ origin, reason }),
+    )
+  return byKey(choice.letters, (_, i) => Math.floor(i / CONCURRENT_CALLS)).map((batch) => async () => {
+    const removals = batch.map(({ deadLetterQueue, queue: origin, id }) =>
+      client.queue(deadLetterQueue).remove(id, { origin }),
+    )
+    return (await Promise.all(removals)).filter(Boolean).length
+  })
+}
+
+export function byKey<T>(items: readonly T[], keyOf: (item: T, i: number) => unknown): T[][] {
+  const groups = new Map<unknown, T[]>()
+  for (const [i, item] of items.entries()) {
+    const key = keyOf(item, i)
+    groups.get(key)?.push(item) ?? groups.set(key, [item])
+  }
+  return [...groups.values()]
+}

@@ -1,0 +1,110 @@
+/** Counts the dead letters that match a search by their errors, and offers to redrive all with one error. */
+
+import { useMemo, useRef, useState } from 'preact/hooks'
+import type { Client, DeadLetter } from '../../client/browser.ts'
+import { count, counted } from '../format.ts'
+import { type Column, Table } from '../parts/list.tsx'
+import { SECOND, usePoll } from '../poll.ts'
+import { useClient } from '../session.ts'
+import { byKey, type Letter, letterOf } from './dead-letter-actions.tsx'
+import type { DeadLetterViewProps } from './dead-letter-messages.tsx'
+import { isMatch, readDeadLetters, type Source } from './dead-letter-pages.ts'
+import { sizeOf } from './matches.ts'
+import { deathOf } from './message-list.tsx'
+
+/** The browser downloads the messages to learn their errors. It reads more than this only on request. */
+const MESSAGES_MAX = 10_000
+const BYTES_MAX = 32 * 1024 * 1024
+const ERRORS_SHOWN = 10
+const ERROR_CHARS = 200
+
+const columns: readonly Column[] = [
+  { label: 'Error' },
+  { label: 'Messages', isNumber: true },
+  { label: '', isNumber: true },
+]
+
+interface Count {
+  readonly matches: readonly (Letter & { readonly error: string })[]
+  readonly read: number
+  readonly isComplete: boolean
+}
+
+/** Give the component a new Preact `key` when the search or the filter changes. */
+export function DeadLetterErrors({ sources, search, revision, actions }: DeadLetterViewProps) {
+  const client = useClient()
+  const [readsAll, setReadsAll] = useState(false)
+  const last = useRef<(Count & { readonly revision: string; readonly readsAll: boolean }) | undefined>(undefined)
+  const load = async (signal: AbortSignal) => {
+    if (last.current?.revision !== revision || last.current.readsAll !== readsAll)
+      last.current = { revision, readsAll, ...(await countMatches(client, sources, search, readsAll, signal)) }
+    return last.current
+  }
+  // The list of messages shows the errors, since it reads the same queues.
+  const { value, error } = usePoll(load, 2 * SECOND, `${readsAll}`)
+  const groups = useMemo(() => byError(value?.matches ?? []), [value])
+  if (value === undefined) return error === undefined ? <p class="quiet">Counting…</p> : null
+  const { matches, read, isComplete } = value
+  return (
+    <section aria-label="Errors">
+      {(search !== '' || !isComplete) && (
+        <p class="buttons">
+          <span>
+            {search === '' ? 'Counted' : `Found ${count(matches.length)} in`} {isComplete ? '' : 'the newest '}
+            {counted(read, 'message')}.
+          </span>
+          {!isComplete && (
+            <button type="button" disabled={readsAll} onClick={() => setReadsAll(true)}>
+              {readsAll ? 'Counting…' : 'Count all'}
+            </button>
+          )}
+          {search !== '' && matches.length > 0 && actions(matches, `${count(matches.length)} found`)}
+        </p>
+      )}
+      <Table columns={columns}>
+        {groups.slice(0, ERRORS_SHOWN).map((group) => (
+          <tr key={group[0]!.error}>
+            <td class="name">{group[0]!.error}</td>
+            <td class="number">{count(group.length)}</td>
+            <td class="number">{actions(group)}</td>
+          </tr>
+        ))}
+      </Table>
+      {groups.length > ERRORS_SHOWN && (
+        <p class="quiet">Not shown: {counted(groups.length - ERRORS_SHOWN, 'rarer error')}. A search finds them.</p>
+      )}
+    </section>
+  )
+}
+
+async function countMatches(
+  client: Client,
+  sources: readonly Source[],
+  search: string,
+  readsAll: boolean,
+  signal: AbortSignal,
+): Promise<Count> {
+  const matches: Count['matches'][number][] = []
+  let [read, bytes] = [0, 0]
+  for await (const row of readDeadLetters(client, sources, signal)) {
+    if (!readsAll && (read === MESSAGES_MAX || bytes >= BYTES_MAX)) return { matches, read, isComplete: false }
+    const death = deathOf(row.message)
+    if (death !== undefined && isMatch(row, search)) matches.push({ ...letterOf(row), error: errorOf(death) })
+    bytes += sizeOf(row.message)
+    read++
+  }
+  return { matches, read, isComplete: true }
+}
+
+function errorOf({ errorName, error, reason }: DeadLetter): string {
+  return [errorName, error?.slice(0, ERROR_CHARS)].filter(Boolean).join(': ') || `(${reason}, without an error)`
+}
+
+/** The largest group first. If there are too many errors to show, those that differ only in numbers and ids are merged. */
+function byError(matches: Count['matches']): Count['matches'][] {
+  const exact = new Set(matches.map(({ error }) => error))
+  const masked = (error: string) =>
+    exact.size <= ERRORS_SHOWN ? error : error.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? '#' : word))
+  const labelled = matches.map((each) => ({ ...each, error: masked(each.error) }))
+  return byKey(labelled, ({ error }) => error).sort((a, b) => b.length - a.length)
+}

@@ -1,0 +1,95 @@
+/** Tests how many dead letters are found, redriven and deleted at once. */
+
+import { expect, it } from 'vitest'
+import type { Queue } from '../../client/index.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { go, runAction, sees } from './actions.ts'
+import { openDashboard } from './browser.ts'
+
+async function start() {
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
+  return { client: await mesh.client('n1'), open: (route = 'dead-letters') => openDashboard(mesh.url('n1'), route) }
+}
+
+async function fail(queue: Queue, count: number, errorOf: (n: number) => Error | string = () => 'refused') {
+  await queue.declare()
+  await queue.sendBatch(Array.from({ length: count }, (_, n) => ({ body: { n } })))
+  for (let left = count; left > 0; ) {
+    const messages = await queue.receive({ max: 100 })
+    await Promise.all(messages.map((message) => message.reject({ error: errorOf(message.body.n) })))
+    left -= messages.length
+  }
+}
+
+const readyIn = async (queue: Queue) => (await queue.stats({ consistent: true })).ready
+
+it('Dead letters are counted by error, and one step redrives all with an error or a text', async () => {
+  const { client, open } = await start()
+  const jobs = client.queue('jobs')
+  await fail(jobs, 300, (n) =>
+    n % 5 < 2 ? new RangeError(`order ${n} is too large`) : new TypeError(n % 5 === 2 ? 'no answer' : 'no address'),
+  )
+  const page = await open()
+  const errors = page.getByRole('region', { name: 'Errors' })
+  await errors.getByRole('row', { name: /^RangeError: order # is too large 120/ }).waitFor()
+  expect(await runAction(errors.getByRole('row', { name: /^TypeError: no answer 60/ }), 'Redrive')).toBe(
+    '60 messages redriven.',
+  )
+  await page.getByLabel('Search errors').fill('"n": 299')
+  await sees(errors, 'Found 1 in 240 messages.')
+  await page.getByLabel('Search errors').fill('RangeError')
+  expect(await runAction(page, 'Redrive 120 found')).toBe('120 messages redriven.')
+  await sees(errors, 'Found 0 in 120 messages.')
+  await page.getByLabel('Search errors').fill('no address')
+  expect(await runAction(page, 'Delete 120 found')).toBe('120 messages deleted.')
+  await sees(page, 'There are no dead letters.')
+  expect(await readyIn(jobs)).toBe(180)
+})
+
+it('The buttons beside a chosen group cover only that group, and those of a deleted queue say why they stay', async () => {
+  const { client, open } = await start()
+  for (const [name, count] of [
+    ['few', 3],
+    ['many', 7],
+    ['gone', 2],
+  ] as const)
+    await fail(client.queue(name), count)
+  await client.queue('gone').delete()
+  const page = await open()
+  await page.getByRole('link', { name: 'few', exact: true }).click()
+  expect(await runAction(page, 'Redrive these')).toBe('3 messages redriven.')
+  expect(await readyIn(client.queue('many'))).toBe(0)
+  const gone = page.getByRole('row', { name: /^gone rejected/ })
+  await gone.getByRole('button', { name: 'Redrive' }).click()
+  await sees(page.getByRole('dialog'), 'There is no queue gone.')
+  await page.getByRole('button', { name: 'Cancel' }).click()
+  expect(await runAction(gone, 'Redrive')).toMatch(/^0 messages redriven\. There is no queue gone\./)
+  expect(await runAction(gone, 'Delete')).toBe('2 messages deleted.')
+  expect(await client.deadLetterCounts()).toMatchObject([{ queue: 'many', messages: 7 }])
+})
+
+it('A flow resumes when its failed parents and children are redriven as a selection', async () => {
+  const { client, open } = await start()
+  for (const name of ['ship', 'pack', 'charge']) await client.queue(name).declare()
+  const pack = { queue: 'pack', body: 1, children: [{ queue: 'charge', body: 1 }] }
+  const { id } = await client.flow({ queue: 'ship', body: 1, children: [pack] })
+  await (await client.queue('charge').receive())[0]!.reject({ error: 'declined' })
+  const page = await open()
+  await page.getByRole('checkbox').nth(2).waitFor()
+  await page.getByRole('button', { name: 'Select this page' }).click()
+  expect(await runAction(page, 'Redrive 3 selected')).toBe('3 messages redriven.')
+  expect(await client.queue('ship').status(id)).toMatchObject({ state: 'blocked' })
+  expect(await client.deadLetterCounts()).toEqual([])
+})
+
+it("A queue's tab has the dead letters in its former dead-letter queue", async () => {
+  const { client, open } = await start()
+  for (const name of ['old', 'new']) await client.queue(name).declare()
+  await client.queue('jobs').declare({ deadLetter: 'old' })
+  await fail(client.queue('jobs'), 2)
+  await client.queue('jobs').declare({ deadLetter: 'new' })
+  const page = await open('queues/jobs')
+  await go(page, 'Dead 2')
+  await page.getByRole('row', { name: /^jobs rejected old 2/ }).waitFor()
+})

@@ -1,0 +1,129 @@
+/** Tests that pages show what the clients of each protocol see, and that they round no setting. */
+
+import { expect, it } from 'vitest'
+import { RawClient } from '../../client/raw/index.ts'
+import { connected, KAFKA, kafkaJsOf } from '../adapters/kafka/cluster.ts'
+import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { go, sees, visit } from './actions.ts'
+import { logIn, openDashboard } from './browser.ts'
+
+async function start(options = {}) {
+  const mesh = closeAfterTest(await LoopbackMesh.start(options, 1))
+  return { mesh, client: await mesh.client('n1'), page: await openDashboard(mesh.url('n1'), '', { timezoneId: 'UTC' }) }
+}
+
+it('A schedule, a timed pause and a finished job are shown as they are', async () => {
+  const { client, page } = await start()
+  const jobs = client.queue('jobs')
+  await jobs.declare({ results: { ttlMs: 3_600_000 } })
+  const body = new TextEncoder().encode('12345678901234567890')
+  await client.schedule('often', { everyMs: 630_000 }, { queue: 'jobs', body, contentType: 'application/json' })
+  await visit(page, 'schedules/often')
+  await sees(page, 'every 10 min 30 s')
+  await sees(page, '12345678901234567890')
+  const { id } = await jobs.send(1)
+  await (await jobs.receive())[0]!.ack({ result: 'rendered' })
+  await visit(page, `messages/${id}`)
+  await page.getByRole('row', { name: /completed rendered/ }).waitFor()
+  await jobs.declare({ maxBytes: 1, overflow: 'reject' })
+  await jobs.pause({ forMs: 3_600_000 })
+  await client.admin.protect('jobs')
+  await visit(page, 'queues/jobs')
+  await sees(page, /^paused until \d/)
+  await sees(page, /^up to 1 byte$/)
+  await sees(page, 'The protected pattern jobs keeps it')
+})
+
+it("Kafka's records keep their timestamps, keys and headers, and a search runs again", async () => {
+  const { mesh, page } = await start(KAFKA)
+  const kafka = kafkaJsOf(mesh)
+  await (await connected(kafka.admin())).createTopics({ topics: [{ topic: 'clicks', numPartitions: 1 }] })
+  const producer = await connected(kafka.producer())
+  const send = (key: Buffer | string, more = {}) =>
+    producer.send({ topic: 'clicks', messages: [{ key, value: 'v', ...more }] })
+  await send(Buffer.of(0, 0, 18, 103), { timestamp: '1500000000000', headers: { hop: ['first', 'second'] } })
+  await send('long'.repeat(100))
+  await visit(page, 'streams/clicks')
+  await page.getByRole('link', { name: 'long'.repeat(100) }).waitFor()
+  const row = page.getByRole('row', { name: /^0 4711/ })
+  await row.locator('summary').click()
+  await sees(row, '2017-07-14 02:40:00.000')
+  expect(await row.locator('dl').last().locator('dd').allInnerTexts()).toEqual(['first', 'second'])
+  await visit(page, 'streams/clicks?key=4711')
+  await sees(page, 'Found 1 in 2 messages.')
+  await send(Buffer.of(0, 0, 18, 103))
+  await page.getByRole('button', { name: 'Search' }).click()
+  await sees(page, 'Found 2 in 3 messages.')
+})
+
+it('A Kafka group without a commit has an unknown lag, and its seek sees the members leave', async () => {
+  const { client, page } = await start()
+  const [orders, raw] = [client.stream('orders'), RawClient.of(client)]
+  await orders.declare({ retention: 'forever' })
+  await Promise.all(Array.from({ length: 9 }, (_, n) => orders.append('new', n)))
+  const offsets = [{ stream: 'orders', partition: 0, offset: 6, metadata: '' }]
+  await raw.command({ type: 'commitOffsets', group: 'audit', member: '', generation: -1, offsets })
+  const member = {
+    group: 'billing',
+    member: 'm',
+    client: 'c',
+    host: '::1',
+    sessionTimeoutMs: 3_600_000,
+    rebalanceTimeoutMs: 3_600_000,
+  }
+  const subscription = { topics: ['orders'], regex: '', matches: [] }
+  await raw.command({ type: 'reconcileGroupMember', ...member, subscription, epoch: 0 })
+  await go(page, 'Groups')
+  await sees(page.locator('tbody tr').first(), 'unknown, up to 9')
+  await raw.command({ type: 'reconcileGroupMember', ...member, group: 'audit', subscription, epoch: 0 })
+  await page.getByRole('link', { name: 'audit' }).click()
+  await page.getByRole('button', { name: 'Seek' }).click()
+  await sees(page, 'Stop its consumers')
+  await raw.command({ type: 'leaveConsumerGroup', group: 'audit', member: 'm' })
+  await page.getByText('Stop its consumers').waitFor({ state: 'detached' })
+})
+
+it("Redis's names, lists and entry ids are shown as its clients know them", async () => {
+  const { mesh, page } = await start(REDIS_PORT)
+  const redis = redisAt(mesh)
+  await redis.lpush('list', 'a', 'b', 'c')
+  await redis.client('SETNAME', 'Mailer-7')
+  await visit(page, 'connections?search=mailer')
+  await sees(page, 'redis Mailer-7')
+  await visit(page, 'queues/list')
+  await sees(page, 'as LRANGE lists them')
+  expect(await page.locator('.excerpt code').allInnerTexts()).toEqual(await redis.lrange('list', 0, -1))
+
+  await redis.eval("for i = 1, 70 do redis.call('XADD', 'memory', i .. '-5', 'n', i) end", 0)
+  await Promise.all(Array.from({ length: 70 }, (_, i) => redis.xadd('disk', `${i + 1}-5`, 'n', i + 1)))
+  for (const stream of ['memory', 'disk']) {
+    await redis.xgroup('CREATE', stream, 'workers', '29-5')
+    await redis.xreadgroup('GROUP', 'workers', 'w', 'COUNT', 1, 'STREAMS', stream, '>')
+    await visit(page, `groups/workers?stream=${stream}`)
+    await page.getByRole('link', { name: '30-5' }).click()
+    await page.getByRole('heading', { name: stream }).waitFor()
+    await sees(page.locator(':is(.elements, .of-stream) tbody tr').first(), /^30-5$/)
+  }
+  await go(page, 'Groups')
+  await page.getByRole('link', { name: 'memory' }).click()
+  await sees(page, 'n: 1')
+  await visit(page, 'streams/meshmq.keys')
+  await page.getByRole('heading', { name: 'Values' }).waitFor()
+  expect(await page.getByRole('button', { name: 'Delete stream' }).count()).toBe(0)
+})
+
+it("A key's page forgets its value when the user may no longer read it", async () => {
+  const password = 'a-token-that-nobody-guesses-in-time'
+  const mesh = closeAfterTest(await LoopbackMesh.start({ ...REDIS_PORT, tokens: [password] }, 1))
+  const { admin } = await mesh.client('n1', { token: password })
+  await admin.setUser('ann', { password, rights: { read: ['#'] } })
+  await redisAt(mesh, 'n1', { password }).set('salary', 'confidential')
+  const page = await openDashboard(mesh.url('n1'), 'redis/salary')
+  await logIn(page, 'ann', password)
+  await sees(page, 'confidential')
+  await admin.setUser('ann', { denied: { read: ['salary'] } })
+  await page.getByRole('alert').waitFor()
+  expect(await page.getByText('confidential').count()).toBe(0)
+})
