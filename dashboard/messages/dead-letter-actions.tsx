@@ -1,31 +1,17 @@
 /** The buttons that redrive or delete many dead letters: whole groups by origin and reason, or chosen ones. */
-import type { Client, FlowStatus, LocatedDeadLetterCount } from '../../client/browser.ts'
+import type { Client, LocatedDeadLetterCount } from '../../client/browser.ts'
+import { byKey, type Letter, type Step, stepsToDelete, stepsToRedrive } from '../../client/chosen-dead-letters.ts'
 import { count, counted } from '../format.ts'
 import { unlessNotFound } from '../not-found.ts'
 import { Action, failAfter } from '../parts/action.tsx'
 import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
-import type { DeadLetterRow } from './dead-letter-pages.ts'
-
-/** One dead letter, without its content. */
-export interface Letter extends Pick<LocatedDeadLetterCount, 'deadLetterQueue' | 'queue'> {
-  readonly id: string
-  /** True if it has failed because its child in a flow has. */
-  readonly isParent: boolean
-}
 
 export type Choice = { readonly groups: readonly LocatedDeadLetterCount[] } | { readonly letters: readonly Letter[] }
-/** A call that resolves with the number of dead letters that it has changed. */
-type Step = () => Promise<number>
 
-const CONCURRENT_CALLS = 50
 /** The most queues of origin that a dialog looks up. */
 const ORIGINS_CHECKED_MAX = 50
-
-export function letterOf({ queue, message: { id, deadLetters } }: DeadLetterRow): Letter {
-  return { deadLetterQueue: queue, queue: deadLetters[0]!.queue, id, isParent: deadLetters[0]!.child !== undefined }
-}
 
 interface DeadLetterActionsProps {
   readonly choice: Choice
@@ -102,69 +88,21 @@ async function runSteps(steps: readonly Step[], verb: string): Promise<number> {
 }
 
 async function redriveSteps(client: Client, choice: Choice): Promise<Step[]> {
-  if ('groups' in choice) {
-    // One redrive for all origins lets the cluster return each flow as a whole.
-    return byKey(choice.groups, (group) => group.deadLetterQueue).map(([first, ...others]) => () => {
-      const origin = others.every(({ queue }) => queue === first!.queue) ? first!.queue : undefined
-      return client
-        .queue(first!.deadLetterQueue)
-        .redrive({ origin, reason: others.length === 0 ? first!.reason : undefined })
-    })
-  }
-  // A parent that returns before its children fails again at once.
-  const heights = await heightsOf(client, choice.letters)
-  const heightOf = ({ id, isParent }: Letter) => heights.get(id) ?? Number(isParent)
-  const sorted = choice.letters.toReversed().sort((a, b) => heightOf(a) - heightOf(b))
-  // The origin tells apart the copies of a message that has failed in several queues.
-  return byKey(sorted, (letter) => JSON.stringify([heightOf(letter), letter.deadLetterQueue, letter.queue])).map(
-    (batch) => () =>
-      client.queue(batch[0]!.deadLetterQueue).redrive({ ids: batch.map(({ id }) => id), origin: batch[0]!.queue }),
-  )
-}
-
-/** For the jobs in the flows of these parents: how many levels of descendants each has. */
-async function heightsOf(client: Client, letters: readonly Letter[]): Promise<Map<string, number>> {
-  const heights = new Map<string, number>()
-  const measure = ({ id, children }: FlowStatus): number => {
-    heights.set(
-      id,
-      children.reduce((most, child) => Math.max(most, measure(child) + 1), 0),
-    )
-    return heights.get(id)!
-  }
-  for (const { id, queue, isParent } of letters) {
-    const root =
-      isParent &&
-      !heights.has(id) &&
-      (await client
-        .queue(queue)
-        .flowOf(id)
-        .catch(() => undefined))
-    if (root) measure(root)
-  }
-  return heights
-}
-
-function deletionSteps(client: Client, choice: Choice): Step[] {
-  if ('groups' in choice)
-    return choice.groups.map(
-      ({ deadLetterQueue, queue: origin, reason }) =>
-        () =>
-          client.queue(deadLetterQueue).purgeDeadLetters({ origin, reason }),
-    )
-  return byKey(choice.letters, (_, i) => Math.floor(i / CONCURRENT_CALLS)).map((batch) => async () => {
-    const removals = batch.map(({ deadLetterQueue, queue: origin, id }) =>
-      client.queue(deadLetterQueue).remove(id, { origin }),
-    )
-    return (await Promise.all(removals)).filter(Boolean).length
+  if ('letters' in choice) return await stepsToRedrive(client, choice.letters.toReversed())
+  // One redrive for all origins lets the cluster return each flow as a whole.
+  return byKey(choice.groups, (group) => group.deadLetterQueue).map(([first, ...others]) => () => {
+    const origin = others.every(({ queue }) => queue === first!.queue) ? first!.queue : undefined
+    return client
+      .queue(first!.deadLetterQueue)
+      .redrive({ origin, reason: others.length === 0 ? first!.reason : undefined })
   })
 }
 
-export function byKey<T>(items: readonly T[], keyOf: (item: T, i: number) => unknown): T[][] {
-  const groups = new Map<unknown, T[]>()
-  for (const [i, item] of items.entries()) {
-    const key = keyOf(item, i)
-    groups.get(key)?.push(item) ?? groups.set(key, [item])
-  }
-  return [...groups.values()]
+function deletionSteps(client: Client, choice: Choice): Step[] {
+  if ('letters' in choice) return stepsToDelete(client, choice.letters)
+  return choice.groups.map(
+    ({ deadLetterQueue, queue: origin, reason }) =>
+      () =>
+        client.queue(deadLetterQueue).purgeDeadLetters({ origin, reason }),
+  )
 }

@@ -2,11 +2,11 @@
 
 import { useMemo, useRef, useState } from 'preact/hooks'
 import type { Client, DeadLetter } from '../../client/browser.ts'
+import { byKey, errorTextOf, type Letter, letterOf } from '../../client/chosen-dead-letters.ts'
 import { count, counted } from '../format.ts'
 import { type Column, Table } from '../parts/list.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
-import { byKey, type Letter, letterOf } from './dead-letter-actions.tsx'
 import type { DeadLetterViewProps } from './dead-letter-messages.tsx'
 import { isMatch, readDeadLetters, type Source } from './dead-letter-pages.ts'
 import { sizeOf } from './matches.ts'
@@ -97,7 +97,7 @@ async function countMatches(
 }
 
 function errorOf({ errorName, error, reason }: DeadLetter): string {
-  return [errorName, error?.slice(0, ERROR_CHARS)].filter(Boolean).join(': ') || `(${reason}, without an error)`
+  return errorTextOf({ errorName, error: error?.slice(0, ERROR_CHARS) }) || `(${reason}, without an error)`
 }
 
 /** The largest group first. If there are too many errors to show, those that differ only in numbers and ids are merged. */

@@ -1,5 +1,6 @@
 /** Reads and searches the dead letters of several queues, newest first. */
 import type { Client, ListedMessage, ListOptions, MeshError } from '../../client/browser.ts'
+import { errorTextOf } from '../../client/chosen-dead-letters.ts'
 import { merge } from '../merge.ts'
 import { contains, sizeOf } from './matches.ts'
 import { deathOf } from './message-list.tsx'
@@ -55,9 +56,9 @@ export function readDeadLetters(
 }
 
 export function isMatch({ message }: DeadLetterRow, text: string): boolean {
-  const { queue, reason, error, errorName } = deathOf(message) ?? {}
-  const failure = errorName === undefined ? error : `${errorName}: ${error}`
-  return contains(message, text, [message.id, message.dedupId, message.topic, queue, reason, failure])
+  const death = deathOf(message)
+  const ofDeath = death === undefined ? [] : [death.queue, death.reason, errorTextOf(death)]
+  return contains(message, text, [message.id, message.dedupId, message.topic, ...ofDeath])
 }
 
 /** Yields the pages of the messages that contain the text, and the progress of each page. */

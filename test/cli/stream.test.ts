@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type StreamOptions } from '../../client/index.ts'
 import { formatSize, parseSize } from '../../node/cli/io/size.ts'
+import { connected, KAFKA, kafkaJsOf } from '../adapters/kafka/cluster.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
 import { CliProcess, runCli } from './run-cli.ts'
@@ -31,7 +32,7 @@ async function filled(bodies: readonly string[], settings: Partial<StreamOptions
 }
 
 beforeAll(async () => {
-  cluster = await LoopbackMesh.start({}, 1)
+  cluster = await LoopbackMesh.start(KAFKA, 1)
   environment = { MESHMQ_SERVERS: cluster.url('n1') }
   client = await connect(cluster.url('n1'))
 })
@@ -234,6 +235,32 @@ it('stream rm asks only on a terminal, and only if the stream has messages', asy
   await filled(['a'])
   expect(await mesh(...remove)).toEqual(silent)
   expect(await mesh(...remove)).toMatchObject({ code: 1, stderr: expect.stringContaining('NotFound') })
+})
+
+it('stream rm says that meshmq.keys holds the keys of Redis clients', async () => {
+  await client.store('meshmq.keys').declare()
+  expect(await answering('n\n', 'stream', 'rm', 'meshmq.keys')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('holds the keys of Redis clients'),
+  })
+  expect(await answering('y\n', 'stream', 'rm', 'meshmq.keys')).toMatchObject({ code: 0 })
+  await expect(client.stream('meshmq.keys').stats({ consistent: true })).rejects.toMatchObject({ code: 'NotFound' })
+})
+
+it("stream read --json has the timestamp, the binary key and the repeated headers of Kafka's records", async () => {
+  await filled([])
+  const producer = await connected(kafkaJsOf(cluster).producer())
+  const record = { key: Buffer.of(0, 255), value: 'v', timestamp: '1500000000000', headers: { hop: ['a', 'b'] } }
+  await producer.send({ topic: 'orders', messages: [record] })
+  const [{ kafka }] = objectsIn(await read('--json'))
+  expect(kafka).toEqual({
+    timestamp: '2017-07-14T02:40:00.000Z',
+    key: { type: 'Buffer', data: [0, 255] },
+    headers: [
+      ['hop', { type: 'Buffer', data: [97] }],
+      ['hop', { type: 'Buffer', data: [98] }],
+    ],
+  })
 })
 
 it('route and pub know of a topic to which only a stream is bound', async () => {

@@ -213,3 +213,18 @@ it('meshmq user warns of an unknown issuer or a wildcard, and refuses a first ad
   const starred = await run(await provider.token(), 'passwd', 'bob', '--trust', 'corp:sub=repo:acme/*')
   expect(starred).toMatchObject({ code: 0, stderr: expect.stringContaining('no wildcards') })
 })
+
+it('A user keeps SCRAM with its own new password, unless it passes --no-scram', async () => {
+  const { admin } = closeAfterTest(await connect(environment.MESHMQ_SERVERS!, { token: 'master', logger: false }))
+  await admin.setUser('producer', { password: 'the first password', scram: true })
+  const hasScramAfter = async (from: string, to: string, ...flags: string[]) => {
+    const login = { MESHMQ_SERVERS: environment.MESHMQ_SERVERS!, MESHMQ_USER: 'producer', MESHMQ_PASSWORD: from }
+    const changed = await runCli(['user', 'passwd', 'producer', ...flags], {
+      environment: { ...login, MESHMQ_NEW_PASSWORD: to },
+    })
+    expect(changed).toMatchObject({ code: 0 })
+    return (await admin.users()).find(({ user }) => user === 'producer')!.hasScram
+  }
+  expect(await hasScramAfter('the first password', 'the second password')).toBe(true)
+  expect(await hasScramAfter('the second password', 'the third password', '--no-scram')).toBeFalsy()
+})

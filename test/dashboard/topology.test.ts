@@ -137,9 +137,15 @@ it('A limit is changed, and gets its default again if the field is empty', async
   const page = await openDashboard(url, '', phone)
   await go(page, 'Limits')
   const row = page.getByRole('row', { name: 'redisGroups' })
-  await runAction(row, 'Change', { Limit: '77' })
+  expect(await runAction(row, 'Change', { Limit: '77' })).toBe('The limit redisGroups is now 77.')
   await sees(row, '77')
-  await runAction(row, 'Change', { Limit: '' })
+  await row.getByRole('button', { name: 'Change' }).click()
+  await sees(
+    page.getByRole('dialog'),
+    /^Changes redisGroups\. The highest possible limit is [\d,]+, and an empty field/,
+  )
+  await page.keyboard.press('Escape')
+  expect(await runAction(row, 'Change', { Limit: '' })).toBe('The limit redisGroups is now 10,000.')
   await sees(row, '10,000')
 })
 

@@ -142,7 +142,7 @@ it('The first user of an open cluster is made with the keyboard, gets a token, a
 it('An administrator sets quotas and denied patterns, and a user without permissions changes its own password', async () => {
   await operator.admin.setUser('limited', { password: FIRST, quotas: { connections: 9 } })
   const page = await openAsOperator('users/limited')
-  await runAction(page, 'Change quotas', { Queues: '0', Connections: '' })
+  await runAction(page, 'Change quotas', { Queues: '0', Connections$: '' })
   await runAction(page, 'Deny patterns', { queues: 'pay.# hr.*' })
   await sees(page, '0 of 0')
   await sees(page, 'Nothing counts toward a quota.')

@@ -30,7 +30,7 @@ export function addReadCommand(stream: Command): void {
     .option('--max <n>', 'exit after this many messages', parseInteger(1))
   addPrintOptions(
     command,
-    'partition, offset, position, id, topic, timestamp, headers, body, and key, contentType and deadLetters if there are any',
+    'partition, offset, position, id, topic, timestamp, headers, body, and key, contentType, deadLetters and kafka if there are any',
   )
   addSessionOptions(command).addHelpText(
     'after',

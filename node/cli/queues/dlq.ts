@@ -1,5 +1,6 @@
 /** `meshmq dlq`: counts, shows, redrives and deletes dead letters, which are messages that have failed permanently. */
 import { type Command, Option } from 'commander'
+import { type Letter, letterOf, type Step, stepsToDelete, stepsToRedrive } from '../../../client/chosen-dead-letters.ts'
 import type {
   Client,
   DeadLetterCount,
@@ -18,11 +19,13 @@ import { example, printJson, printLine, printNote, printTable } from '../io/outp
 import { collectList, parseInteger } from '../io/parse.ts'
 import { addPrintOptions, type PrintOptions, printerOf, printStreamMessage } from '../io/print-message.ts'
 import { PEEKED_MAX } from '../messages/peek.ts'
+import { errorOption, hasError, type Source, withError } from './dlq-errors.ts'
 import { describeDeadLetter, errorIn, stackLines } from './message-format.ts'
 import { addMovingOptions, withProgress } from './move.ts'
 
 interface DlqOptions extends SessionOptions {
   readonly queue?: string
+  readonly error?: string
   readonly json?: boolean
 }
 
@@ -68,6 +71,7 @@ export function addDlqCommands(program: Command): void {
     .description('print dead letters with their errors, without consuming them')
     .option('--max <n>', 'maximum number of messages', parseInteger(1, PEEKED_MAX), 10)
     .option('--stack', 'also print the name and the stack trace of each error')
+    .addOption(errorOption())
     .addHelpText('after', example('meshmq dlq show --origin billing --max 3', '--queue may also name a stream.'))
   addFilter(addQueueOption(addPrintOptions(show))).action(showDeadLetters)
   const redrive = dlq
@@ -84,6 +88,7 @@ export function addDlqCommands(program: Command): void {
         .argParser(collectList)
         .conflicts('rate'),
     )
+    .addOption(errorOption().conflicts(['id', 'rate']))
     .addHelpText('after', example('meshmq dlq redrive --origin billing --rate 100', aboutRedrive))
   addFilter(addQueueOption(addMovingOptions(redrive))).action((options: RedriveOptions) =>
     options.id === undefined ? redriveDeadLetters(options) : redriveByIds(options.id, options),
@@ -91,6 +96,7 @@ export function addDlqCommands(program: Command): void {
   const purge = dlq
     .command('purge')
     .description('delete dead letters, and so end their failed flows')
+    .addOption(errorOption())
     .option('-y, --yes', 'do not ask for confirmation')
     .option('--json', 'print the number as JSON: deleted')
     .addHelpText('after', example('meshmq dlq purge --origin billing', aboutPurge))
@@ -102,6 +108,7 @@ Examples:
   $ meshmq dlq ls
   $ meshmq dlq show --origin billing
   $ meshmq dlq redrive --origin billing
+  $ meshmq dlq redrive --error RangeError
   $ meshmq dlq purge --origin billing`,
   )
 }
@@ -147,7 +154,11 @@ async function showDeadLetters(options: ShowOptions): Promise<void> {
     if (stream !== undefined && options.queue !== undefined) return
     for (const [queue, filter] of await sourcesOf(client, options)) {
       const max = options.max - messages.length
-      if (max > 0) messages.push(...(await client.queue(queue).peek({ max, ...filter })))
+      if (max === 0) return
+      if (options.error === undefined) messages.push(...(await client.queue(queue).peek({ max, ...filter })))
+      else
+        for await (const { message } of withError(client, [[queue, filter]], options.error))
+          if (messages.push(message) === options.max) return
     }
   })
   const print = printerOf(options)
@@ -198,7 +209,8 @@ async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<St
   const messages: StreamMessage[] = []
   for await (const message of stream.read({ follow: false })) {
     const record = message.deadLetters?.[0]
-    if (record !== undefined && matches(record, options) && messages.push(message) === options.max) break
+    if (record === undefined || !matches(record, options) || !hasError(record, options.error ?? '')) continue
+    if (messages.push(message) === options.max) break
   }
   return messages
 }
@@ -207,14 +219,13 @@ async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<St
  * Returns the queues that `meshmq dlq show` peeks into, each with a filter. A queue other than the default dead-letter
  * queue may hold ordinary messages too, so it gets a filter by origin, which excludes them.
  */
-async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<[queue: string, filter: Filter][]> {
+async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<Source[]> {
   if (options.queue !== undefined) return [[options.queue, filterOf(options)]]
   const counts = (await client.deadLetterCounts()).filter((each) => matches(each, options))
   const others = counts.filter(({ deadLetterQueue }) => deadLetterQueue !== DEAD_LETTERS)
-  const sources = others.map(({ deadLetterQueue, queue, reason }): [string, Filter] => [
-    deadLetterQueue,
-    { origin: queue, reason },
-  ])
+  const sources = others.map(
+    ({ deadLetterQueue, queue, reason }): Source => [deadLetterQueue, { origin: queue, reason }],
+  )
   return others.length === counts.length ? sources : [[DEAD_LETTERS, filterOf(options)], ...sources]
 }
 
@@ -233,8 +244,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
   const { to, rate, onChildFailure } = options
   await withStoppableClient(options, async (client, stop) => {
     await rejectStream(client, options)
-    const { chosen, others } = await choose(client, options, stop)
-    const count = sum(chosen)
+    const { chosen, letters, count, others } = await choose(client, options, stop)
     const where = to === undefined ? 'the queues that they came from' : `'${to}'`
     if (!options.yes && count > 0) await confirm(`Move ${count} dead letters to ${where}?`)
     const choice = {
@@ -243,13 +253,13 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
       ...(to !== undefined && { to }),
       ...(rate !== undefined && { perSecond: rate }),
     }
+    const queues = options.queue === undefined ? queuesOf(chosen) : [options.queue]
+    const steps: Step[] = letters
+      ? await stepsToRedrive(client, letters, { to, onChildFailure })
+      : queues.map((queue) => (call) => client.queue(queue).redrive({ ...choice, ...call }))
     const moved = await withProgress(count, options.json, stop, async ({ onProgress, signal }) => {
       let total = 0
-      for (const queue of options.queue === undefined ? queuesOf(chosen) : [options.queue]) {
-        total += await client
-          .queue(queue)
-          .redrive({ ...choice, signal, onProgress: (more) => onProgress(total + more) })
-      }
+      for (const step of steps) total += await step({ signal, onProgress: (more) => onProgress(total + more) })
       return total
     })
     if (options.json) return
@@ -262,13 +272,15 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
 async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
   await withStoppableClient(options, async (client, signal) => {
     await rejectStream(client, options, (stream) => `shorten its retention with 'meshmq stream retention ${stream}'`)
-    const { chosen, others } = await choose(client, options, signal)
-    const count = sum(chosen)
+    const { chosen, letters, count, others } = await choose(client, options, signal)
     if (!options.yes && count > 0) await confirm(`Delete ${count} dead letters?`)
+    const steps: Step[] = letters
+      ? stepsToDelete(client, letters)
+      : queuesOf(chosen).map(
+          (queue) => (call) => client.queue(queue).purgeDeadLetters({ ...filterOf(options), ...call }),
+        )
     let deleted = 0
-    for (const queue of queuesOf(chosen)) {
-      deleted += await client.queue(queue).purgeDeadLetters({ ...filterOf(options), signal })
-    }
+    for (const step of steps) deleted += await step({ signal })
     if (options.json) return printJson({ deleted })
     await printLine(`deleted ${deleted} dead letters`)
     const why = 'the user may neither write to nor configure the queue that they came from, or a consumer took them'
@@ -280,13 +292,18 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
 /**
  * Counts the dead letters that a redrive or purge will affect, and those that match the filter but will be skipped.
  * Without `--queue` or `--origin`, only the default dead-letter queue is affected, since applications may consume the
- * other dead-letter queues themselves.
+ * other dead-letter queues themselves. With `--error`, `letters` are the matches among the chosen ones.
  */
 async function choose(client: Client, options: DlqOptions & Filter, signal: AbortSignal) {
   const counts = (await countIn(client, options.queue, signal)).filter((each) => matches(each, options))
   const isNamed = options.queue !== undefined || options.origin !== undefined
   const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEAD_LETTERS)
-  return { chosen, others: sum(counts) - sum(chosen) }
+  const others = sum(counts) - sum(chosen)
+  if (options.error === undefined) return { chosen, count: sum(chosen), others }
+  const letters: Letter[] = []
+  const sources = queuesOf(chosen).map((queue): Source => [queue, filterOf(options)])
+  for await (const row of withError(client, sources, options.error, signal)) letters.push(letterOf(row))
+  return { chosen, letters, count: letters.length, others }
 }
 
 function noteOthers(others: number): void {
