@@ -411,7 +411,7 @@ describe('meshmq queue and cluster', () => {
     const member = await mesh('cluster', 'promote', 'n1')
     expect(member.stderr).toMatch(/^meshmq: Precondition: [^\n]+\n$/)
     const stranger = await mesh('cluster', 'add', 'n4')
-    expect(stranger.stderr).toMatch(/^meshmq: NotFound: [^\n]*--cluster[^\n]*\n$/)
+    expect(stranger.stderr).toMatch(/^meshmq: NotFound: [^\n]*give its URL\n$/)
     expect((await mesh('cluster', 'remove')).code).toBe(2)
     expect((await mesh('cluster', 'remove', 'n1', '--timeout', '0')).code).toBe(2)
     const [unused] = await freePorts(1)
