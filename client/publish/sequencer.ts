@@ -100,6 +100,7 @@ function isAdmitted({ topic, message, builder, parts }: Outgoing, pacer: Pacer):
 export class Sequencer {
   readonly #identity: SessionIdentity
   readonly #inFlightMax: number
+  readonly #expire: (item: Outgoing) => void
   readonly #unsent = new Deque<Outgoing>()
   /**
    * Counts the unsent calls that have timed out or were aborted since the send queue was last cleaned up. The count may
@@ -140,7 +141,9 @@ export class Sequencer {
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
   #onProgress: (() => void)[] = []
 
-  constructor(identity: SessionIdentity, inFlightMax: number) {
+  /** `expire` must fail and withdraw an unsent item. */
+  constructor(identity: SessionIdentity, inFlightMax: number, expire: (item: Outgoing) => void) {
+    this.#expire = expire
     this.#identity = identity
     this.#inFlightMax = inFlightMax
   }
@@ -255,6 +258,7 @@ export class Sequencer {
       const item = this.#unsent.first
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
+      else if (pacer?.isTooLate(item.deadlineMs)) this.#expire(item)
       else if (pacer !== undefined && !isAdmitted(item, pacer)) return
       else if (item.builder !== undefined) this.#sendFrame(this.#transactionFrame(item, item.builder), send)
       else if (item.command !== undefined) this.#sendCommand(item, send)
@@ -421,7 +425,8 @@ export class Sequencer {
       if (!item.isOver) {
         if (item.command !== undefined || item.builder !== undefined || !builder.fits(item.topic, item.message!.length))
           break
-        if (pacer !== undefined && items.length > 0 && !isAdmitted(item, pacer)) break
+        if (pacer !== undefined && items.length > 0 && (pacer.isTooLate(item.deadlineMs) || !isAdmitted(item, pacer)))
+          break
         builder.add(item.topic, item.message!, item.attributes)
         item.message = undefined
         items.push(item)

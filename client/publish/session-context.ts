@@ -35,8 +35,8 @@ export interface SessionContext {
    */
   scheduleFlush(isUrgent?: boolean): number
   sendNow(): void
-  /** `isUnsent` is true for a call that the client has not sent yet. */
-  problem(isUnsent?: boolean): Problem
+  /** `isPaced` is true for a call that may have waited for the quotas on rates. */
+  problem(isPaced?: boolean): Problem
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result>
   /** Wraps a promise that the application need not await (client/base/unawaited-promises.ts). */
   allowUnawaited<T>(what: string, promise: Promise<T>): Promise<T>

@@ -6,7 +6,7 @@ import type { QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
 import { childError } from '../../wire/model/flow.ts'
-import { type JobChange, type JobRow, LISTED_JOBS_MAX, type SeenJob } from '../../wire/model/job.ts'
+import { type JobChange, type JobRow, LISTED_JOBS_MAX, type SeenJob, WATCH_WAIT_MS_MAX } from '../../wire/model/job.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -24,6 +24,7 @@ import {
 } from '../message/flow-reads.ts'
 import type { Body } from '../message/message.ts'
 import { type StandardSchema, validateBody } from '../message/schema.ts'
+import type { QueryOptions } from '../request/requester.ts'
 import type { Session } from '../session.ts'
 import { readId, readPublishId } from './find.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
@@ -147,14 +148,14 @@ export class JobQueries {
     throw new MeshError('Timeout', cause === undefined ? problem : `${problem}; ${cause.message}`, { cause })
   }
 
-  /** Waits a few seconds for the job to differ from what the caller has seen. */
+  /** Waits up to a minute for the job to differ from what the caller has seen. */
   async change(
     id: string,
     seen: SeenJob & { readonly isRepeated: boolean },
     signal: AbortSignal | undefined,
   ): Promise<Extract<JobChange, string> | { readonly job: Job; readonly revision: number }> {
-    const waitMs = Math.ceil(this.#settings.requestTimeoutMs / 2)
-    const change = await this.#ask('jobChange', { message: this.#read(id), waitMs, ...seen }, signal)
+    const query = { message: this.#read(id), waitMs: WATCH_WAIT_MS_MAX, ...seen }
+    const change = await this.#ask('jobChange', query, { signal, extraMs: query.waitMs })
     if (typeof change === 'string') return change
     return { job: await this.#validated(jobOf(change, this.#session.settles.idPrefix)), revision: change.revision }
   }
@@ -229,20 +230,19 @@ export class JobQueries {
     signal: AbortSignal | undefined,
     timeoutMsMax?: number,
   ): Promise<Job[]> {
-    const rows = await this.#ask(what, fields, signal, timeoutMsMax)
+    const rows = await this.#ask(what, fields, { signal, timeoutMsMax })
     return rows.map((row) => jobOf(row, this.#session.settles.idPrefix))
   }
 
   async #ask<Kind extends 'job' | 'jobs' | 'jobChange'>(
     what: Kind,
     fields: QueryRequest<Kind>,
-    signal: AbortSignal | undefined,
-    timeoutMsMax = Number.POSITIVE_INFINITY,
+    options: QueryOptions,
   ): Promise<QueryAnswer<Kind>> {
     const { requests, settles } = this.#session
     const { idPrefix } = settles
     const query = { name: this.queue, consistent: true, ...fields }
-    const answer = await requests.query(what, query, { signal, timeoutMsMax })
+    const answer = await requests.query(what, query, options)
     // Fail if the client has reconnected to another cluster. The answer could describe an unrelated job with the same
     // session and sequence number.
     if (settles.idPrefix !== idPrefix)

@@ -14,7 +14,7 @@ import { isDedupId, type JobQueries, RETRY_MS } from './jobs.ts'
 import type { MessageSelector } from './single-messages.ts'
 import { type JobStatus, jobStatus, statusOf } from './status.ts'
 
-/** The least time between two polls, so that a job that reports all the time does not use up a client's quota. */
+/** The least time between two polls, so that a job that reports all the time costs little. */
 const POLL_INTERVAL_MS_MIN = 100
 
 export async function* watchJob(
@@ -29,6 +29,8 @@ export async function* watchJob(
   const signal = options?.signal
   const persistently = async <T>(call: () => Promise<T>): Promise<T> => {
     for (;;) {
+      const turnMs = session.reserveForWatch()
+      if (turnMs > 0) await sleep(clock, turnMs, signal)
       try {
         return await call()
       } catch (error) {

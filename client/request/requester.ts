@@ -110,6 +110,13 @@ export interface PreparedRequest {
   readonly validation: Promise<ValidationResult> | undefined
 }
 
+export interface QueryOptions {
+  readonly timeoutMsMax?: number | undefined
+  /** Is added to the client's `requestTimeoutMs`, for a long poll that outlasts it. */
+  readonly extraMs?: number
+  readonly signal?: AbortSignal | undefined
+}
+
 interface Waiting {
   /** The topic of a request, or the description of a query. */
   readonly subject: string
@@ -256,10 +263,7 @@ export class Requester {
   query<Kind extends QueryKind>(
     what: Kind,
     options: QueryRequest<Kind>,
-    {
-      timeoutMsMax = Number.POSITIVE_INFINITY,
-      signal,
-    }: { timeoutMsMax?: number; signal?: AbortSignal | undefined } = {},
+    { timeoutMsMax = Number.POSITIVE_INFINITY, extraMs = 0, signal }: QueryOptions = {},
   ): Promise<QueryAnswer<Kind>> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
@@ -267,19 +271,13 @@ export class Requester {
     this.#queries.set(query.id, query)
     this.#unsentQueries.push(query)
     const name = options.name === undefined ? '' : ` '${options.name}'`
-    const timeoutMs = Math.min(this.#timeoutMs, timeoutMsMax)
+    const timeoutMs = Math.min(this.#timeoutMs + extraMs, timeoutMsMax)
     return this.#wait<QueryAnswer<Kind>>(query.id, `query of ${what}${name}`, true, timeoutMs, signal, undefined)
   }
 
   /** Only allowed while attached. */
-  flush(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
-    this.#earlyCount = EARLY_REQUESTS
-    // Feedback is not held back, since a stream that the client waits for needs its credit.
-    if (this.#unsentFeedback.length > 0) {
-      for (const rows of splitIntoFrames(this.#unsentFeedback.splice(0), requestBytes))
-        send(encodeRowFrame(FrameKind.request, rows))
-    }
-    if (this.#isHeld) return
+  flushQueries(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
+    if (this.#isHeld || this.#unsentQueries.length === 0) return
     const queries = this.#unsentQueries
     this.#unsentQueries = []
     for (const query of queries) {
@@ -299,7 +297,17 @@ export class Requester {
       const frame = this.#encodeQuery(query)
       if (frame !== undefined) send(frame)
     }
-    if (this.#unsentRequests.length === 0) return
+  }
+
+  /** Only allowed while attached. */
+  flushRequests(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
+    this.#earlyCount = EARLY_REQUESTS
+    // Feedback is not held back, since a stream that the client waits for needs its credit.
+    if (this.#unsentFeedback.length > 0) {
+      for (const rows of splitIntoFrames(this.#unsentFeedback.splice(0), requestBytes))
+        send(encodeRowFrame(FrameKind.request, rows))
+    }
+    if (this.#isHeld || this.#unsentRequests.length === 0) return
     const requests = this.#unsentRequests
     this.#unsentRequests = []
     const nowMs = this.#context.clock.now()
@@ -309,6 +317,10 @@ export class Requester {
       if (waiting === undefined) continue
       // The responder gets the time that is left, which is less after an outage or a blocked event loop.
       const leftMs = Math.ceil(waiting.deadlineMs - nowMs)
+      if (pacer?.isTooLate(waiting.deadlineMs)) {
+        this.#reject(row[0], this.#notSent(waiting))
+        continue
+      }
       if (leftMs <= 0) {
         const text = `${describe(waiting)}: the timeout passed before it could be sent`
         this.#reject(row[0], new MeshError('Timeout', text, { outcome: 'not-applied' }))
@@ -481,6 +493,11 @@ export class Requester {
     return this.#waiting.some((_, { isSent, isQuery }) => isSent && !isQuery)
   }
 
+  #notSent(waiting: Waiting): MeshError {
+    const { code, message } = this.#context.problem(true)
+    return new MeshError(code, `${describe(waiting)}: not sent in time; ${message}`, { outcome: 'not-applied' })
+  }
+
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [number, waiting] of this.#waiting.entries()) {
@@ -488,11 +505,10 @@ export class Requester {
         earliestMs = Math.min(earliestMs, waiting.deadlineMs)
         continue
       }
-      const { code, message } = this.#context.problem(true)
       this.#cancel(number, (outcome) =>
         waiting.isSent
           ? new MeshError('Timeout', `${describe(waiting)}: no answer in time`, { outcome })
-          : new MeshError(code, `${describe(waiting)}: not sent in time; ${message}`, { outcome }),
+          : this.#notSent(waiting),
       )
     }
     return earliestMs

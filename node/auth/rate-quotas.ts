@@ -2,10 +2,12 @@
  * Enforces the quotas on rates for all protocols. Each node counts for itself, outside the state machine. All
  * connections and HTTP requests of an identity share its buckets.
  */
+
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { UserQuotas } from '../../wire/model/quotas.ts'
 import { describeRates, RateBucket, type Rates, ratesOf } from '../../wire/rate-bucket.ts'
+import { MemoryBudget } from '../base/memory-budget.ts'
 
 /**
  * What a client sends of its own accord counts as `messages`. `upkeep` is what keeps its work going: settlements,
@@ -18,6 +20,11 @@ const UPKEEP_FRAMES_MIN = 1_000
 const UPKEEP_BYTES_MIN = 64 * 1024
 /** A client that waits is recorded as throttled at this interval, milliseconds. */
 const RECORD_MS = 1_000
+
+/** For how long the remaining input of a client that has disconnected may wait for the quotas, milliseconds. */
+const DISCONNECTED_MS_MAX = 5_000
+/** The most bytes of large frames that wait for the quotas, for the whole node. */
+const WAITING_BYTES_MAX = 32 * 1024 * 1024
 
 type Timers = Pick<Clock, 'now' | 'setTimer'>
 
@@ -59,6 +66,7 @@ class Allowance {
 export class RateQuotas<Login extends { readonly name: string }> {
   /** For each user with a quota on rates, the seconds in which its identities were throttled, summed up. */
   readonly throttledSeconds = new Map<string, number>()
+  readonly waitingFrames = new MemoryBudget(WAITING_BYTES_MAX)
   readonly #options: RateQuotasOptions<Login>
   readonly #allowances = new Map<string, Allowance>()
 
@@ -139,6 +147,7 @@ export class Throttle {
   /** Set while the connection waits. It ends the wait. */
   #wake: (() => void) | undefined
   #hasWaited = false
+  #cancelDrop: (() => void) | undefined
 
   constructor(clock: Timers, find: () => Allowance | undefined) {
     this.#clock = clock
@@ -200,8 +209,18 @@ export class Throttle {
     return this.#use(this.#find())
   }
 
+  /**
+   * Called when the client has disconnected. If its remaining input still waits after a few seconds, `drop` must discard
+   * it. Otherwise the connection would count toward the identity's quota until all is read.
+   */
+  disconnected(drop: () => void): void {
+    if (this.#allowance !== undefined)
+      this.#cancelDrop = this.#clock.setTimer(DISCONNECTED_MS_MAX, () => this.isThrottled && drop())
+  }
+
   /** Ends a wait, so that the connection can read its remaining input and close. */
   close(): void {
+    this.#cancelDrop?.()
     this.#use(undefined)
   }
 

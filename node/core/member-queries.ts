@@ -192,12 +192,14 @@ export class MemberQueries implements Members {
     if (session === undefined) return {}
     const { socket, ageMs, user, throttle } = session
     const [address] = addressesOf(socket)
+    // The session for HTTP requests serves many tokens, and has only their common claims.
+    const identity = user.identity ? describeIdentity(user.identity) : user.principal
     const [sockets, amqp] = [socket.sharedBy?.size, socket.amqp]
     return {
       protocol: protocolOf(socket),
       ...(socket.clientName !== undefined && { client: socket.clientName }),
       ...(address && { address }),
-      ...(user.identity && { identity: describeIdentity(user.identity) }),
+      ...(identity && { identity }),
       ...(throttle.isThrottled && { isThrottled: true }),
       ...(sockets !== undefined && { sockets }),
       ...(amqp && { amqp }),

@@ -1,16 +1,22 @@
 /**
  * Decides when a session's socket is read. Reading pauses while the router is full, and while a frame waits for the
- * quotas on its identity's rates. Only that frame and the rest of its chunk are in memory meanwhile.
+ * quotas on its identity's rates. Only that frame and the rest of its chunk are in memory meanwhile. Large
+ * frames share a budget, beyond which their connections are closed.
  */
 import { isInvariantError } from '../../raft/index.ts'
 import { Deque } from '../../wire/collections/deque.ts'
+import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
 import type { Query } from '../../wire/frames/queries.ts'
 import { pacedHeartbeatFrame, type RatesNotice } from '../../wire/frames/session.ts'
 import type { Throttle, TrafficKind } from '../auth/rate-quotas.ts'
+import type { MemoryBudget } from '../base/memory-budget.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import { checkFrameSize, readBroadcastCalls, readRequests, readValue } from './client-frames.ts'
+
+/** A frame up to this size may always wait. It takes no more memory than the socket's own buffers. */
+const SMALL_BYTES_MAX = 64 * 1024
 
 type Cost = readonly [kind: TrafficKind, messages: number, bytes: number]
 
@@ -30,8 +36,12 @@ export class ClientInput {
   readonly #held = new Deque<Uint8Array>()
   /** The cost of that frame, which is already counted. */
   #cost: Cost | undefined
+  readonly #budget: MemoryBudget
+  /** The part of `#budget` that the waiting frame takes. */
+  #budgetBytes = 0
 
-  constructor(session: InputSession) {
+  constructor(session: InputSession, budget: MemoryBudget) {
+    this.#budget = budget
     this.#session = session
     this.#isDirect = session.socket.protocol === undefined
   }
@@ -63,18 +73,30 @@ export class ClientInput {
       throttle.take(kind, -messages, -bytes)
     }
     throttle.close()
+    this.#useBudget(0)
+  }
+
+  #useBudget(bytes: number): void {
+    this.#budget.add(bytes - this.#budgetBytes)
+    this.#budgetBytes = bytes
   }
 
   #admits(frame: Uint8Array): boolean {
     const { socket, throttle } = this.#session
     const counted = this.#cost
     this.#cost = undefined
+    if (counted !== undefined) this.#useBudget(0)
     if (throttle.rates === undefined || !this.#isDirect) return true
     const cost = counted ?? costOf(frame)
     const waitMs = counted === undefined ? throttle.take(...cost) : 0
     if (frame[0] === FrameKind.heartbeat && frame[1] === pacedHeartbeatFrame[1]) throttle.recordThrottled()
     if (throttle.admits(cost[0], () => this.#resume())) return true
     this.#cost = cost
+    if (frame.length > SMALL_BYTES_MAX) {
+      if (!this.#budget.fits(frame.length))
+        throw new MeshError('Overloaded', "too many large frames wait for their users' quotas on rates")
+      this.#useBudget(frame.length)
+    }
     socket.pause()
     // The client's pacing cannot know what other connections of its identity send.
     if (cost[0] === 'messages') this.#session.tellRates({ waitMs })

@@ -157,6 +157,117 @@ it('does not starve a request behind a flood, and names the quota when a publish
   expect(await last).toMatchObject({ code: 'Overloaded', outcome: 'not-applied', message })
 })
 
+it('does not starve a request behind queries', async () => {
+  const { clock, root, logIn } = await start({ messagesPerSecond: 10 })
+  await root.respond('ask', () => 'answer')
+  const [ann, replied] = [await logIn('ann'), vi.fn()]
+  for (let i = 0; i < 100; i++) ann.whoami().catch(() => {})
+  void ann.request('ask', 1).then(replied)
+  await clock.advance(300)
+  expect(replied).toHaveBeenCalled()
+})
+
+it('passes small requests while a message above the burst waits, and then that message', async () => {
+  const { clock, root, logIn, stored } = await start({ bytesPerSecond: 1_000 })
+  await root.respond('ask', () => 'answer')
+  const [ann, replied] = [await logIn('ann'), vi.fn()]
+  flood(ann, 1, new Uint8Array(10_000))
+  for (let second = 1; second <= 12; second++) {
+    void ann.request('ask', 1).then(replied)
+    await clock.advance(1_000)
+    expect(replied).toHaveBeenCalledTimes(second)
+    if (second === 9) expect(await stored()).toBe(0)
+  }
+  expect(await stored()).toBe(1)
+})
+
+it('names the quota when a publish that has waited for it gets no outcome in the remaining time', async () => {
+  const { clock, logIn } = await start({ messagesPerSecond: 1 })
+  const unconfirmed: typeof unpaced = (open) => (url, handlers) =>
+    open(url, { ...handlers, onFrame: (frame) => frame[0] === FrameKind.welcome && handlers.onFrame(frame) })
+  const ann = await logIn('ann', { publishTimeoutMs: 1_500 }, unconfirmed)
+  const errors = [1, 2, 3].map(() => ann.publish('clicks', 1).catch((error) => error))
+  void ann.publish('clicks', 1, { timeoutMs: 60_000 }).catch(() => {})
+  await clock.advance(1_500)
+  const message = expect.stringContaining('a quota of 1 messages per second')
+  expect(await errors[1]).toMatchObject({ code: 'Timeout', outcome: 'unknown', message })
+})
+
+it("leaves half of the quota to a page's own calls, however many busy jobs it watches", async () => {
+  const { clock, root, logIn, throttled } = await start({ messagesPerSecond: 20 })
+  const jobs = root.queue('jobs')
+  await jobs.declare({ results: { ttlMs: 60_000 } })
+  await jobs.sendBatch([1, 2, 3, 4, 5].map((body) => ({ body })))
+  const [ann, running, latest] = [await logIn('ann'), await jobs.receive({ max: 5 }), new Map<string, unknown>()]
+  const watching = running.map(async ({ id }) => {
+    for await (const { progress, result } of ann.queue('jobs').watch(id)) latest.set(id, result ?? progress)
+  })
+  for (let step = 0; step < 100; step++) {
+    for (const message of running) void message.progress!(step)
+    await clock.advance(50)
+  }
+  expect(await throttled()).toEqual([])
+  expect(Math.min(...(latest.values() as Iterable<number>))).toBeGreaterThan(80)
+  await Promise.all(Array.from({ length: 10 }, () => ann.publish('clicks', 1)))
+  for (const message of running) await message.ack({ result: 'done' })
+  await clock.passUntil(Promise.all(watching))
+  expect([...latest.values()]).toEqual(Array(5).fill('done'))
+})
+
+it('refuses a session that returns with more private queues than the identity has left', async () => {
+  const { clock, logIn, sessions } = await start({ privateQueuesPerIdentity: 2 })
+  let goOnline = () => {}
+  const online = new Promise<void>((resolve) => (goOnline = resolve))
+  let sockets = 0
+  const delayed: typeof unpaced = (open) => (url, handlers) =>
+    open(url, ++sockets === 1 ? handlers : { ...handlers, onOpen: () => void online.then(handlers.onOpen) })
+  const first = await logIn('ann', { reconnect: {} }, delayed)
+  for (const topic of ['a', 'b']) await first.subscribe(topic, () => {})
+  sessions()[0]!.socket.close(1001, 'offline')
+  await clock.advance(100)
+  const second = await logIn('ann')
+  await second.subscribe('c', () => {})
+  goOnline()
+  await clock.advance(5_000)
+  expect(sessions()).toHaveLength(1)
+  await second.close()
+  await clock.advance(5_000)
+  expect(sessions()).toHaveLength(1)
+})
+
+it('fails the calls of a lasting overload unsent, instead of sending them just before their deadline', async () => {
+  const { clock, root, logIn } = await start({ messagesPerSecond: 20 })
+  await root.respond('ask', () => 1)
+  const distant: typeof unpaced = (open) => (url, handlers) =>
+    open(url, { ...handlers, onFrame: (frame) => void clock.setTimer(100, () => handlers.onFrame(frame.slice())) })
+  const ann = await clock.passUntil(logIn('ann', { publishTimeoutMs: 1_000, requestTimeoutMs: 1_000 }, distant))
+  const outcomes = new Set<string>()
+  for (let i = 0; i < 100; i++) {
+    for (const call of [ann.publish('clicks', 1), ann.request('ask', 1)])
+      call
+        .then(
+          () => 'ok',
+          ({ code, outcome }) => `${code} ${outcome}`,
+        )
+        .then((each) => outcomes.add(each))
+    await clock.advance(30)
+  }
+  expect([...outcomes]).toEqual(['ok', 'Overloaded not-applied'])
+})
+
+it("closes connections whose large frames exceed the node's budget for waiting ones", async () => {
+  const { clock, root, logIn, sessions, stored } = await start({ bytesPerSecond: 1_000 })
+  const send = async (count: number) => {
+    for (let i = 0; i < count; i++) flood(await logIn('ann', {}, unpaced), 1, new Uint8Array(12_000_000))
+    await clock.advance(100)
+  }
+  await send(3)
+  expect(sessions()).toHaveLength(2)
+  await root.admin.closeConnection(sessions()[0]!.attachment.session)
+  await send(1)
+  expect([sessions().length, await stored()]).toEqual([2, 0])
+})
+
 it('limits the connections and the private queues of each identity', async () => {
   const { root, logIn, sessions } = await start({ connectionsPerIdentity: 2, privateQueuesPerIdentity: 2 })
   const [first, second, bob] = [await logIn('ann'), await logIn('ann'), await logIn('bob')]

@@ -270,3 +270,11 @@ it('lets a customer watch only its own store', async () => {
   expect((await ann.store('carts.ann').watch(undefined, { onCurrent }).next()).value).toMatchObject({ key: 'teapot' })
   await expect(ann.store('carts.bob').watch(undefined, { onCurrent }).next()).rejects.toMatchObject(forbidden)
 })
+
+it('names the customer of an HTTP session, and lets no customer start a dry run with only write', async () => {
+  const { root, http, ann } = await start()
+  await http('eve', '/publish/feedback?requireQueue=false', { method: 'POST', body: 'x' })
+  const { connections } = await root.admin.connections()
+  expect(connections.map(({ identity }) => identity)).toContainEqual(expect.stringContaining('eve'))
+  await expect(RawClient.of(ann).query('dryRun', { commands: [] })).rejects.toMatchObject(forbidden)
+})

@@ -131,18 +131,18 @@ it('refuses a queue without results, a bad id and an unknown option', async () =
   expect(await follow(jobs.watch(id, { timeoutMs: 1 } as never))()).toEqual(['Validation'])
 })
 
-it('sends one query for each long poll while nothing changes, and none after the loop', async () => {
+it('sends one query a minute while nothing changes, and none after the loop', async () => {
   const { id } = await jobs.send(1)
   const control = new AbortController()
   const news = follow(jobs.watch(id, { signal: control.signal }))
   for await (const _ of jobs.watch(id)) break
   await news()
   const query = spyOnQueries()
-  expect(await news(25_000)).toEqual([])
+  expect(await news(600_000)).toEqual([])
   expect(query.mock.calls.map(([what]) => what)).toEqual(Array(10).fill('jobChange'))
   control.abort()
   query.mockClear()
-  expect(await news(25_000)).toEqual(['Aborted'])
+  expect(await news(120_000)).toEqual(['Aborted'])
   expect(query).not.toHaveBeenCalled()
 })
 

@@ -33,6 +33,8 @@ afterEach(() => mesh.close())
 async function waitsOnObjects() {
   const jobs = shop.queue('jobs')
   const { id } = await jobs.send(1, { delayMs: 3_600_000 })
+  const statuses = jobs.watch(id)
+  await statuses.next()
   return {
     read: shop.stream('log').read().next(),
     watch: shop.store('prices').watch().next(),
@@ -40,6 +42,7 @@ async function waitsOnObjects() {
     loop: jobs.consume().next(),
     receive: jobs.receive({ waitMs: 60_000 }),
     result: jobs.result(id, { timeoutMs: Infinity }),
+    status: statuses.next(),
     handler: (await jobs.consume(() => {})).closed,
   }
 }

@@ -46,6 +46,9 @@ export const jobStates = {
   'in-flight': 'running',
 } as const satisfies Record<MessageState, string>
 
+/** The longest time for which a node holds the query `jobChange`, milliseconds. */
+export const WATCH_WAIT_MS_MAX = 60_000
+
 /** What a watcher knows of a job that has not ended. */
 export interface SeenJob {
   /** A value of `jobStates`, or `unknown` if the job was not in its queue. */

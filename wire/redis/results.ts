@@ -231,6 +231,8 @@ export interface CommandResults {
   values: number
   /** True if the commands changed a list, sorted set or stream, so a blocked command such as BLPOP may now proceed. */
   wakes?: boolean
+  /** How much the commands have made the keys grow, in bytes. Set only for a user with the quota `bytesPerSecond`. */
+  grownBytes?: number
   readonly published?: readonly Publication[] | undefined
   readonly audited?: readonly AuditedChange[]
   /**

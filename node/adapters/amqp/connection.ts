@@ -137,7 +137,10 @@ export class AmqpConnection {
       },
       received: () => this.#heartbeats?.recordInput(),
       congested: () => this.#updateShare(),
-      disconnected: () => this.#limitBlockedWait(),
+      disconnected: () => {
+        this.#limitBlockedWait()
+        this.#throttle?.disconnected(() => this.#stream.end())
+      },
       closed: () => closed(),
     })
     this.#negotiation = this.#negotiate()
@@ -258,9 +261,9 @@ export class AmqpConnection {
   #frame(type: number, channel: number, payload: Uint8Array): boolean {
     if (this.#isClosing) this.#awaitCloseOk(type, channel, payload)
     else if (this.#isCloseReceived || (channel === 0 && type === FrameType.heartbeat)) return true
+    else if (channel !== 0 && this.#mustWait(type, channel, payload)) return this.#leaveUnread(channel, payload)
+    else if (!this.#isWithinRates(type, channel, payload)) return this.#awaitRates()
     else if (channel === 0) this.#readControl(type, payload)
-    else if (this.#mustWait(type, channel, payload)) return this.#leaveUnread(channel, payload)
-    else if (!this.#isWithinRates(type, payload)) return this.#awaitRates()
     else if (!this.#hasRoomFor(type, channel, payload)) return this.#awaitRoom()
     else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
     else this.#readChannel(type, channel, payload)
@@ -268,9 +271,14 @@ export class AmqpConnection {
   }
 
   /** Only a method waits. A message that has begun may hold a part of the node's memory budget, so it is read to its end. */
-  #isWithinRates(type: number, payload: Uint8Array): boolean {
+  #isWithinRates(type: number, channel: number, payload: Uint8Array): boolean {
     if (this.#throttle?.rates === undefined || type !== FrameType.method) return true
-    return this.#throttle.admits(trafficKindOf(type, payload), () => this.#stream.resume('rates'))
+    return this.#throttle.admits(trafficKindOf(type, channel, payload), () => this.#stream.resume('rates'))
+  }
+
+  #count(type: number, channel: number, payload: Uint8Array): void {
+    if (this.#throttle?.rates !== undefined)
+      this.#throttle.take(trafficKindOf(type, channel, payload), Number(type === FrameType.method), payload.length)
   }
 
   #awaitRates(): false {
@@ -342,6 +350,7 @@ export class AmqpConnection {
   }
 
   #readControl(type: number, payload: Uint8Array): void {
+    this.#count(type, 0, payload)
     try {
       this.#control.read(type, payload)
     } catch (error) {
@@ -350,8 +359,7 @@ export class AmqpConnection {
   }
 
   #readChannel(type: number, number: number, payload: Uint8Array): void {
-    if (this.#throttle?.rates !== undefined)
-      this.#throttle.take(trafficKindOf(type, payload), Number(type === FrameType.method), payload.length)
+    this.#count(type, number, payload)
     const frames = this.#channels.get(number) ?? this.#addChannel(number)
     if (frames === undefined) return
     const before = frames.unfinishedBytes
@@ -515,8 +523,8 @@ export class AmqpConnection {
   }
 }
 
-function trafficKindOf(type: number, payload: Uint8Array): TrafficKind {
-  return type === FrameType.method && SETTLING.includes(nameOf(payload)) ? 'upkeep' : 'messages'
+function trafficKindOf(type: number, channel: number, payload: Uint8Array): TrafficKind {
+  return channel === 0 || (type === FrameType.method && SETTLING.includes(nameOf(payload))) ? 'upkeep' : 'messages'
 }
 
 function isPublish(type: number, payload: Uint8Array): boolean {

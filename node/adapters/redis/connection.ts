@@ -188,6 +188,7 @@ export class RedisConnection implements Connection {
         this.#stop.abort()
         this.#stopWriting.abort()
         this.subscriptions.clear()
+        this.login.throttle?.disconnected(() => this.#close())
         this.#socket.readOn()
       },
       closed: () => closed(),

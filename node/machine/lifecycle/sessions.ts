@@ -16,7 +16,7 @@ import { clearListenerCache, stopListening } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { leaveRing } from '../state/consumer-ring.ts'
 import type { Effect } from '../state/effect.ts'
-import { identityRejection, quotaRejection, sessionRejection } from '../state/quotas.ts'
+import { identityRejection, privateQueueRejection, quotaRejection, sessionRejection } from '../state/quotas.ts'
 import { BootState, currentAttachment, Session, type State } from '../state/state.ts'
 import { unblockPop } from './blocked-pops.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
@@ -62,8 +62,7 @@ export function openSession(
   }
   if (state.sessions.size >= state.memory.sessionsMax) return state.memory.rejection
   const excess =
-    sessionRejection(state, requester.user) ??
-    identityRejection(state, { user: requester.user, identity: options.identity }, true)
+    sessionRejection(state, requester.user) ?? identityRejection(state, { ...options, user: requester.user }, true)
   if (excess !== undefined) return excess
   const { name, leaseMs, detachGraceMs } = options
   const session = new Session(context.generateId(), name, leaseMs, detachGraceMs, requester.connection, requester.user)
@@ -131,7 +130,9 @@ export function attachSession(
   // quota.
   const excess =
     session.attached === undefined
-      ? (quotaRejection(state, requester.user, 'connections') ?? identityRejection(state, session, false))
+      ? (quotaRejection(state, requester.user, 'connections') ??
+        identityRejection(state, session, false) ??
+        privateQueueRejection(state, session, true))
       : undefined
   if (excess !== undefined) return excess
   const boot = bootFor(context, requester.node, requester.bootId)

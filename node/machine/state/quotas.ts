@@ -122,10 +122,14 @@ export function sessionRejection(state: State, user: string): ReturnType<typeof 
  * Returns a rejection if the identity may not have another connection. As for a user, its detached sessions do not
  * count, but their number is limited too.
  */
-export function identityRejection(state: State, holder: Holder, isNew: boolean): ReturnType<typeof quotaRejection> {
+export function identityRejection(
+  state: State,
+  holder: Holder & Transport,
+  isNew: boolean,
+): ReturnType<typeof quotaRejection> {
   const most = state.users.get(holder.user)?.quotas.connectionsPerIdentity
-  if (most === undefined) return undefined
-  const sessions = sessionsOf(state, holder)
+  if (most === undefined || servesHttp(holder)) return undefined
+  const sessions = sessionsOf(state, holder).filter((each) => !servesHttp(each))
   const message = exceededQuota(userNameOf(holder.user), 'connectionsPerIdentity', most)
   if (sessions.filter(({ attached }) => attached !== undefined).length >= most)
     return { code: 'LimitExceeded', message }
@@ -136,15 +140,30 @@ export function identityRejection(state: State, holder: Holder, isNew: boolean):
   }
 }
 
-/** The queues of detached sessions do not count, so that a page that is loaded again can subscribe at once. */
-export function privateQueueRejection(state: State, session: Session): ReturnType<typeof quotaRejection> {
+type Transport = Pick<Session, 'isLocal' | 'protocol'>
+
+/** Whether a node has opened the session for HTTP requests. It outlasts them, and is no connection of the client. */
+function servesHttp({ isLocal, protocol }: Transport): boolean {
+  return isLocal && protocol === ''
+}
+
+/**
+ * The queues of detached sessions do not count, so that a page that is loaded again can subscribe at once. So
+ * a detached session that returns needs room for its queues, unless it is the only one that has any.
+ */
+export function privateQueueRejection(
+  state: State,
+  session: Session,
+  isReturning = false,
+): ReturnType<typeof quotaRejection> {
   const most = state.users.get(session.user)?.quotas.privateQueuesPerIdentity
   if (most === undefined) return undefined
   const queues = sessionsOf(state, session).reduce(
     (sum, each) => sum + (each.attached ? each.exclusiveQueues.size : 0),
     0,
   )
-  if (queues < most) return undefined
+  const added = isReturning ? session.exclusiveQueues.size : 1
+  if (queues + added <= most || (isReturning && (queues === 0 || added === 0))) return undefined
   return { code: 'LimitExceeded', message: exceededQuota(userNameOf(session.user), 'privateQueuesPerIdentity', most) }
 }
 

@@ -10,6 +10,7 @@ import { eventually } from '../../support/eventually.ts'
 import { wireClientOf } from '../kafka/cluster.ts'
 
 const LARGE = 'x'.repeat(200_000)
+const GROW = "redis.call('SET', KEYS[1], string.rep('x', 100000))"
 const PASSWORD = 'the-password'
 const TOKEN = 'root-0123456789abcdef'
 const listen = { listen: '127.0.0.1:0' }
@@ -77,6 +78,58 @@ it('stops reading all Redis connections of an identity', async () => {
   expect(await ready('list')).toBe(1)
   await lift()
   expect(await pushing).toBe(2)
+})
+
+it.each<[string, QuotaChanges, (redis: Redis) => Promise<unknown>]>([
+  ['elements', { messagesPerSecond: 10 }, (redis) => redis.rpush('elements', ...Array(2_000).fill('x'))],
+  ['script', { bytesPerSecond: 1_000 }, (redis) => redis.eval(GROW, 1, 'script')],
+  ['scripts', { bytesPerSecond: 1_000 }, (redis) => redis.pipeline().eval(GROW, 1, 'a').eval(GROW, 1, 'b').exec()],
+])('counts what a Redis command stores beyond its request: %s', async (username, quotas, store) => {
+  const { untilThrottled, lift } = await addUser(username, quotas)
+  const redis = new Redis({ port: mesh.node('n1').adapterPorts.redis!, username, password: PASSWORD })
+  onTestFinished(() => redis.disconnect())
+  await store(redis)
+  const next = redis.ping()
+  await untilThrottled()
+  await lift()
+  expect(await next).toBe('PONG')
+})
+
+it("counts AMQP's renewals", async () => {
+  const { untilThrottled, lift } = await addUser('renewing')
+  const connection = await amqp.connect(`amqp://renewing:${PASSWORD}@127.0.0.1:${mesh.node('n1').amqpPort}`)
+  const renewing = (async () => {
+    for (let i = 0; i < 50; i++) await connection.updateSecret(Buffer.alloc(3_000, 'x'), 'renewal')
+  })()
+  await untilThrottled()
+  await lift()
+  await renewing
+  await connection.close()
+})
+
+it('drops the backlog of throttled AMQP and Redis clients that have died', async () => {
+  const { untilThrottled } = await addUser('killed', { messagesPerSecond: 20 })
+  const { amqpPort, adapterPorts } = mesh.node('n1')
+  const redis = new Redis({ port: adapterPorts.redis!, username: 'killed', password: PASSWORD, retryStrategy: null })
+  const connection = await amqp.connect(`amqp://killed:${PASSWORD}@127.0.0.1:${amqpPort}`)
+  connection.on('error', () => {})
+  const channel = await connection.createConfirmChannel()
+  await redis.ping()
+  for (let i = 0; i < 5_000; i++) {
+    redis.set('killed', i).catch(() => {})
+    channel.sendToQueue('nowhere', Buffer.from('x'))
+  }
+  await untilThrottled()
+  for (const { stream } of [redis, connection.connection as never]) stream.resetAndDestroy()
+  await eventually(async () => (await root.admin.connections({ search: 'killed' })).connections.length === 0)
+})
+
+it('does not count publishing over HTTP as a connection of the identity', async () => {
+  await addUser('page', { connectionsPerIdentity: 1, queuedMessages: 100 })
+  const logIn = () => mesh.client('n1', { user: 'page', password: PASSWORD, reconnect: false })
+  expect((await call('page', '/publish/t?requireQueue=false', { method: 'POST', body: 'x' })).status).toBe(200)
+  await logIn()
+  await expect(logIn()).rejects.toThrow('quota of 1 for connections per identity')
 })
 
 it("counts Kafka's records, reports the throttle time, and holds a further connection back", async () => {

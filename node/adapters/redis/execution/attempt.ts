@@ -5,6 +5,7 @@ import type { Attempt } from '../../../../wire/frames/pipeline.ts'
 import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { LoadedEntries, Stop } from '../../../../wire/redis/results.ts'
+import type { Throttle } from '../../../auth/rate-quotas.ts'
 import { errorOf } from '../../../redis-keyspace/base/errors.ts'
 import type { ErrorReply } from '../../../redis-keyspace/base/replies.ts'
 import { findCommand } from '../../../redis-keyspace/table.ts'
@@ -96,6 +97,8 @@ export async function attempt(
       sendBroadcasts(host.broadcasts, step.publishes, step.commandResults)
       audit(host, step.shared?.session ?? raw.session, step)
     }
+    const { throttle } = plan.connection.login
+    if (throttle?.rates !== undefined) countExcess(throttle, applied)
     return {
       applied,
       loaded: reads.loaded,
@@ -119,4 +122,15 @@ function actionOf(commands: readonly string[]): string {
   const write = commands.find((name) => findCommand(name, MACHINE_VERSION)?.writes)
   if (write === undefined) return 'peek'
   return /^(del|unlink)$/i.test(write) ? 'delete' : /^(p?expire|persist)/i.test(write) ? 'expire' : 'put'
+}
+
+/** A request was counted as one message of its own size. This counts what the requests have stored beyond that. */
+function countExcess(throttle: Throttle, steps: readonly Step[]): void {
+  let [messages, bytes] = [0, 0]
+  for (const step of steps) {
+    messages += Math.max(0, step.messages.length - step.count)
+    bytes += step.commandResults?.grownBytes ?? 0
+    for (const { args } of step.transaction.commands ?? []) for (const { length } of args) bytes -= length
+  }
+  throttle.take('messages', messages, Math.max(0, bytes))
 }

@@ -8,13 +8,16 @@
  */
 import { isInvariantError } from '../../../../raft/index.ts'
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
-import { jobStates, type SeenJob } from '../../../../wire/model/job.ts'
+import { jobStates, type SeenJob, WATCH_WAIT_MS_MAX } from '../../../../wire/model/job.ts'
 import { SLICE_MS } from '../../../base/time-slice.ts'
 import { type Effect, type JobDelivery, type JobId, jobKey, type StoredJob } from '../../../machine/index.ts'
 import type { MessageSource } from '../message-source.ts'
 import { type SoughtJob, searchJobs } from './search.ts'
 
-/** The longest wait of a long poll. The limit ensures that the query of a disconnected client does not stay pending. */
+/**
+ * The longest wait of a long poll. The limit ensures that the query of a disconnected client does not stay pending. A
+ * watcher's poll waits longer, and is checked at this interval instead.
+ */
 const WAIT_MS_MAX = 5_000
 /**
  * How long the node keeps watching for a job's result after the client's last long poll has ended, so that the next
@@ -51,6 +54,12 @@ export type JobOutcome = StoredJob | 'gone' | 'changed'
 
 /** Ends a pending poll, with the outcome of its job or with a change. */
 type EndPoll = (change?: JobOutcome) => void
+
+interface Watcher {
+  readonly seen: SeenJob
+  /** Whether the client is still connected, and may still watch the job. */
+  mayWait(): boolean
+}
 
 interface Watch extends SoughtJob {
   readonly queue: string
@@ -112,9 +121,9 @@ export class JobWaits {
   /**
    * Holds a long poll for a job's result. Calls `done` when the job has ended or has left its queue, and after the
    * query's `waitMs` at the latest. Calls it at once if the query is invalid, so that the caller reports the error.
-   * With `seen`, it also calls it when the job differs from that.
+   * For a `watcher`, it also calls it when the job differs from what that has seen.
    */
-  whenEnded(query: QueryRequest<'job'>, done: (outcome?: JobOutcome) => void, seen?: SeenJob): void {
+  whenEnded(query: QueryRequest<'job'>, done: (outcome?: JobOutcome) => void, watcher?: Watcher): void {
     const { name = '', message: id, waitMs = 0, isRepeated } = query
     if (id === undefined) return done()
     const { machine, clock } = this.#source
@@ -130,7 +139,14 @@ export class JobWaits {
       if (watch.polls.size === 0) this.#linger(watch)
       done(watch.outcome ?? change)
     }
-    const cancel = clock.setTimer(Math.min(waitMs, WAIT_MS_MAX), () => end())
+    const waitFor = (leftMs: number): (() => void) =>
+      clock.setTimer(Math.min(leftMs, WAIT_MS_MAX), () => {
+        if (leftMs > WAIT_MS_MAX && watcher?.mayWait() && machine.queues.jobs(name) !== undefined)
+          cancel = waitFor(leftMs - WAIT_MS_MAX)
+        else end()
+      })
+    let cancel = waitFor(Math.min(waitMs, WATCH_WAIT_MS_MAX))
+    const seen = watcher?.seen
     watch.polls.set(end, seen)
     this.#lingering.delete(watch)
     // A watcher that has seen nothing gets an answer at once.

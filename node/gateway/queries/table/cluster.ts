@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import type { ClusterStatus } from '../../../../wire/model/management/cluster-status.ts'
+import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { count, flag, readTask, sortedPaging, strict } from '../../query-fields.ts'
 import { findProblems } from '../health/problems.ts'
@@ -137,7 +138,8 @@ export const clusterQueries = {
     // A dry run makes the node copy its state, so only a user who may declare something may start one. The dry run
     // itself checks the permission for each of its commands (node/machine/dry-run.ts).
     permission: (_, { session }) => {
-      if (!session.may('see') && !session.may('admin')) session.require('manage')
+      if (!session.may(hasClaims(session.principal) ? 'configure' : 'see') && !session.may('admin'))
+        session.require('manage')
     },
     isCheckedOnce: true,
     audit: { action: 'importDefinitions', subject: 'cluster', denials: 'all' },

@@ -185,7 +185,12 @@ export const queueQueries = {
     audit: deniedReads,
     isSerial: true,
     beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
-    wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome), query),
+    wait: (query, { jobWaits, session, permissions }, done) =>
+      jobWaits.whenEnded(query, (outcome) => done(query, outcome), {
+        seen: query,
+        mayWait: () =>
+          session.socket.open && (permissions.follows(query.name, jobsIn(query)) || permissions.reads(query.name)),
+      }),
     answer: (query, { jobReads }, { outcome }) => jobReads.readChange(query, outcome),
   },
   resultQueues: {

@@ -93,5 +93,6 @@ export function applyBatch(
   accountForBatch(state, session.user, transactions.slice(from, from + all.length))
   keyspace.recordScripts()
   for (const results of all) results.wakes = commit.wakes
+  if (all.length > 0) commit.reportGrowth(all[0]!)
   return all
 }

@@ -1,6 +1,7 @@
 /** Writes the changes of a transaction to the state, if there is room for them. */
 
 import type { RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { CommandResults } from '../../../../wire/redis/results.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { recordCreation } from '../../state/record-creation.ts'
@@ -52,6 +53,12 @@ export class Commit extends NetChange {
     const reserve = drain ? 1 : state.memory.hasJustPopped(this.user, state.timeMs) ? 0.5 : 0
     const rejection = isDiskFull && this.adds && !this.removes ? diskFull : roomRejection(this, reserve)
     return rejection === undefined || this.#exceptions.mayExceed() ? undefined : rejection
+  }
+
+  /** A short command or script may store much, so the client's node counts the growth toward the user's rate. */
+  reportGrowth(results: CommandResults): void {
+    if (this.bytes > 0 && this.state.users.get(this.user)?.quotas.bytesPerSecond !== undefined)
+      results.grownBytes = this.bytes
   }
 
   fitsWithoutReserve(): boolean {

@@ -77,6 +77,7 @@ export function prepareCommands(
   const rejection = commit.rejection(isDiskFull)
   results.values = commit.values
   results.wakes = commit.wakes
+  commit.reportGrowth(results)
   return rejection === undefined ? { results, commit } : { results: { replies: [], values: commit.values, rejection } }
 }
 
