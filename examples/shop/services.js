@@ -9,7 +9,7 @@ export async function startServices(client) {
   await client.admin.setUser('customer', {
     trust: { 'shop:aud=web': true },
     rights: { subscribe: ['inbox.{{sub}}.#'], publish: ['shop.checkout'], write: ['orders'] },
-    quotas: { messagesPerSecond: 20 },
+    quotas: { messagesPerSecond: 20, bytesPerSecond: 65_536, connectionsPerIdentity: 10, privateQueuesPerIdentity: 20 },
   })
   const [carts, orders] = [client.store('carts'), client.queue('orders')]
   await carts.declare()
