@@ -2,6 +2,7 @@
 
 import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
+import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { disrupt, hear } from './consumer-groups.ts'
 import { readClocks } from './downtime.ts'
@@ -91,12 +92,24 @@ function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type
   }
   const quotas = model.users.find(({ name }) => name === nameOf(user))?.quotas ?? {}
   const isUserAtQuota = excessOf(model, user, 'connections') !== undefined
-  const connections = attachedAs(model, { user, identity }).length
-  const isAtQuota = isUserAtQuota || connections >= (quotas.connectionsPerIdentity ?? Number.POSITIVE_INFINITY)
+  const servesHttp = (each: { isLocal?: boolean; protocol?: string | undefined } = {}) =>
+    each.isLocal === true && !isProtocolTag(each.protocol)
+  const attached = attachedAs(model, { user, identity })
+  const returning = command.type === 'attach' ? model.sessions.find(({ id }) => id === command.session) : undefined
+  const isIdentityAtQuota =
+    !servesHttp(command.type === 'attach' ? returning : command) &&
+    attached.filter((each) => !servesHttp(each)).length >= (quotas.connectionsPerIdentity ?? Number.POSITIVE_INFINITY)
+  const queuesOf = (owners: ModelSession[]) => model.queues.filter(({ owner }) => owners.includes(owner!)).length
+  const [own, others] = [returning ? queuesOf([returning]) : 0, queuesOf(attached)]
+  const lacksRoom =
+    own > 0 && others > 0 && own + others > (quotas.privateQueuesPerIdentity ?? Number.POSITIVE_INFINITY)
+  const isAtQuota = isUserAtQuota || isIdentityAtQuota || lacksRoom
   const rejectExcess = () => {
     const what = isUserAtQuota
       ? `${quotas.connections} for connections`
-      : `${quotas.connectionsPerIdentity} for connections per identity`
+      : isIdentityAtQuota
+        ? `${quotas.connectionsPerIdentity} for connections per identity`
+        : `${quotas.privateQueuesPerIdentity} for private queues per identity`
     reject('LimitExceeded', `the user '${nameOf(user)}' would exceed its quota of ${what}`)
   }
   let session: ModelSession | undefined
