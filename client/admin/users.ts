@@ -7,7 +7,7 @@ import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type AccessKey, accessKeyProblem, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
-import { patternsWithBraces } from '../../wire/model/permissions/placeholders.ts'
+import { escapeBraces, mapPatterns, patternsWithBraces } from '../../wire/model/permissions/placeholders.ts'
 import {
   type DeniedPatterns,
   patternPermissions,
@@ -98,47 +98,36 @@ function checkPermissions({ accessKeys, trust, rights, denied, quotas }: Limits)
   }
 }
 
-/** Waits until the cluster's machine version knows the claims of these valid trust rules. */
-export async function untilRulesApply(
+/**
+ * Waits until the cluster's machine version knows all that these valid changes use. An earlier one would take
+ * placeholders for ordinary words.
+ */
+export async function untilUsersApply(
   { machineVersion }: Session,
-  rules: readonly string[],
+  users: readonly Pick<UserChanges, 'trust' | 'rights' | 'denied' | 'quotas'>[],
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  if (rules.every((rule) => trustProblem(rule, true, true) === undefined)) return
-  await machineVersion.until(
-    featureVersions.authorityClaims,
-    "the claims 'o', 'ou' and 'ca', and '&' in a value",
-    timeoutMs,
-    signal,
-  )
-}
-
-/** Waits until the cluster's machine version has placeholders. An earlier one would take them for ordinary words. */
-export async function untilPlaceholdersApply(
-  { machineVersion }: Session,
-  users: readonly Pick<UserChanges, 'rights' | 'denied'>[],
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  if (users.every((user) => patternsWithBraces(user).length === 0)) return
-  await machineVersion.until(featureVersions.placeholders, 'placeholders in permissions', timeoutMs, signal)
-}
-
-/** Waits until the cluster's machine version knows the quotas that these users get. */
-export async function untilQuotasApply(
-  { machineVersion }: Session,
-  users: readonly Pick<UserChanges, 'quotas'>[],
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  if (!users.some(({ quotas }) => IDENTITY_QUOTAS.some((quota) => quotas?.[quota] !== undefined))) return
-  await machineVersion.until(featureVersions.identityQuotas, 'a quota for each identity', timeoutMs, signal)
+  const until = (version: number, what: string) => machineVersion.until(version, what, timeoutMs, signal)
+  const rules = users.flatMap(({ trust }) => Object.keys(defined(trust ?? {})))
+  if (rules.some((rule) => trustProblem(rule, true, true) !== undefined))
+    await until(featureVersions.authorityClaims, "trust rules with the claims 'o', 'ou' and 'ca', or '&' in a value")
+  if (users.some((user) => patternsWithBraces(user).length > 0))
+    await until(featureVersions.placeholders, 'placeholders in permissions')
+  if (users.some(({ quotas }) => IDENTITY_QUOTAS.some((quota) => quotas?.[quota] !== undefined)))
+    await until(featureVersions.identityQuotas, 'quotas for each identity')
 }
 
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
   const signal = rejectUnknown('users', options)
-  return (await session.requests.query('users', { consistent: true }, { signal })).users
+  const { users, hasPlaceholders } = await session.requests.query('users', { consistent: true }, { signal })
+  if (hasPlaceholders) return users
+  // The upgrade will escape them too, so that nobody takes literal braces for a placeholder.
+  return users.map((user) => ({
+    ...user,
+    rights: mapPatterns(user.rights, escapeBraces),
+    ...(user.denied && { denied: mapPatterns(user.denied, escapeBraces) }),
+  }))
 }
 
 export async function generateAccessKey(session: Session, options?: CallOptions): Promise<AccessKey> {
@@ -170,9 +159,7 @@ export async function setUser(
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = rejectUnknown('setUser', options)
-  await untilRulesApply(session, Object.keys(defined(trust ?? {})), settings.publishTimeoutMs, signal)
-  await untilPlaceholdersApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
-  await untilQuotasApply(session, [{ quotas }], settings.publishTimeoutMs, signal)
+  await untilUsersApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
   await preventLockout(session, changes, signal)
   const scram = changes?.scram ?? (typeof password === 'string' ? await ownScram(session, user, signal) : undefined)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>

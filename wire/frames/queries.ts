@@ -144,8 +144,14 @@ export interface QueryTypes {
   /** One page of the exported definitions. `name` is the cursor: the `after` of the previous page. */
   definitions: [NoFields, Definitions]
   dryRun: [DryRunFields, DryRunResult]
-  /** Lists the users. A caller that needs only the answer's flag `isOpen` sets `omitsUsers`, and gets an empty list. */
-  users: [{ readonly omitsUsers?: boolean }, { readonly users: UserInfo[]; readonly isOpen: boolean }]
+  /**
+   * Lists the users. A caller that needs only the answer's flag `isOpen` sets `omitsUsers`, and gets an empty list.
+   * Without `hasPlaceholders`, which machine version 10 sets, all braces in patterns are literal.
+   */
+  users: [
+    { readonly omitsUsers?: boolean },
+    { readonly users: UserInfo[]; readonly isOpen: boolean; readonly hasPlaceholders?: boolean },
+  ]
   /** The quota usage of the user `name`, by default of the session's user. */
   usage: [NoFields, UserUsage]
   hashPassword: [Secret, string]

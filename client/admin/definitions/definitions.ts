@@ -6,6 +6,7 @@ import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import type { VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
+import { patternsWithBraces } from '../../../wire/model/permissions/placeholders.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions/types.ts'
 import type { Policy } from '../../../wire/model/policies/policy.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
@@ -22,6 +23,7 @@ import type { CallOptions } from '../../base/abort.ts'
 import type { Session } from '../../session.ts'
 import { declarationOf } from '../../stream/declaration.ts'
 import { type Retention, retentionOf } from '../../stream/stats.ts'
+import { listUsers } from '../users.ts'
 
 /**
  * The configuration of a cluster, without messages: the result of `exportDefinitions`, and the input of
@@ -221,14 +223,14 @@ export interface ClusterDefinitions {
   readonly forbidden: ReadonlySet<string>
 }
 
-export async function readCluster({ requests }: Session, signal: AbortSignal | undefined): Promise<ClusterDefinitions> {
+export async function readCluster(session: Session, signal: AbortSignal | undefined): Promise<ClusterDefinitions> {
   const [lists, orphaned, forbidden] = [new Set<string>(), new Set<string>(), new Set<string>()]
   const defaults = new Map<string, ProtocolDefaults>()
   const queues: DefinedQueue[] = []
   const schedules: ScheduleDefinition[] = []
   let first: Part | undefined
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const part: Part = await requests.query('definitions', { name: after, consistent: true }, { signal })
+    const part: Part = await session.requests.query('definitions', { name: after, consistent: true }, { signal })
     first ??= part
     queues.push(...part.queues.map(withSortedSettings))
     schedules.push(...(part.schedules ?? []))
@@ -254,10 +256,25 @@ export async function readCluster({ requests }: Session, signal: AbortSignal | u
     ...(exchanges.length > 0 && { exchanges }),
     settings: settings.map(withSortedSettings),
     ...(policies && { policies }),
-    users,
+    users: await withListedPatterns(session, users, signal),
     ...(schedules.length > 0 && { schedules }),
   }
   return { definitions, lists, defaults, orphaned, forbidden }
+}
+
+/** Before an upgrade is finalized, only `listUsers` can tell literal braces from placeholders. */
+async function withListedPatterns(
+  session: Session,
+  users: NonNullable<Part['users']>,
+  signal: AbortSignal | undefined,
+): Promise<NonNullable<Part['users']>> {
+  const hasBraces = (user: (typeof users)[number]) => patternsWithBraces(user).length > 0
+  if (!users.some(hasBraces)) return users
+  const listed = new Map((await listUsers(session, { signal })).map((each) => [each.user, each]))
+  return users.flatMap((user) => {
+    const now = listed.get(user.user)
+    return now === undefined ? [] : { ...user, rights: now.rights, ...(now.denied && { denied: now.denied }) }
+  })
 }
 
 /** AMQP's streams are known by their `amqp`. */

@@ -20,7 +20,7 @@ import { untilSettingsApply } from '../../queue/setting-checks.ts'
 import { checkCron } from '../../schedule/check-cron.ts'
 import { untilPausesApply } from '../../schedule/schedules.ts'
 import type { Session } from '../../session.ts'
-import { preventLockout, untilPlaceholdersApply, untilQuotasApply, untilRulesApply } from '../users.ts'
+import { preventLockout, untilUsersApply } from '../users.ts'
 import { withClosedHosts } from './closed-hosts.ts'
 import {
   type Definitions,
@@ -113,11 +113,8 @@ async function prepare(
   if (first !== undefined) await preventLockout(session, withTrustMap(first), signal)
   const names = [...(given.queues ?? []), ...(given.settings ?? [])].flatMap((each) => Object.keys(each.settings ?? {}))
   await untilSettingsApply(session, [...new Set(names)], settings.publishTimeoutMs, signal)
-  const rules = given.users?.flatMap(({ trust = [] }) => trust) ?? []
-  await untilRulesApply(session, rules, settings.publishTimeoutMs, signal)
   if (given.schedules?.some(({ paused }) => paused)) await untilPausesApply(session, settings.publishTimeoutMs, signal)
-  await untilPlaceholdersApply(session, given.users ?? [], settings.publishTimeoutMs, signal)
-  await untilQuotasApply(session, given.users ?? [], settings.publishTimeoutMs, signal)
+  await untilUsersApply(session, given.users?.map(withTrustMap) ?? [], settings.publishTimeoutMs, signal)
   // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined

@@ -44,6 +44,8 @@ export function countPatterns(rights: UserRights): number {
 
 /** The resolved permissions of principals are cached until they have this many patterns in all. */
 const RESOLVED_PATTERNS_MAX = 200_000
+/** The cache is also emptied if it has more than two principals for each with a session, and this many besides. */
+const RESOLVED_SPARE_MAX = 500
 
 /** What one principal may do: the permissions of its user, with the values of the placeholders filled in. */
 export interface ActingUser {
@@ -215,7 +217,8 @@ export class Users {
   #resolve(principal: string): ActingUser | undefined {
     const user = this.#byName.get(userNameOf(principal))
     if (user === undefined) return undefined
-    if (this.#resolvedPatterns > RESOLVED_PATTERNS_MAX) this.#forgetResolved()
+    const hasDeparted = this.#resolved.size > 2 * this.identities.size + RESOLVED_SPARE_MAX
+    if (hasDeparted || this.#resolvedPatterns > RESOLVED_PATTERNS_MAX) this.#forgetResolved()
     const resolved = new ResolvedUser(user, principal)
     this.#resolved.set(principal, resolved)
     this.#resolvedPatterns += 1 + user.patterns

@@ -45,6 +45,14 @@ it('keeps the last placeholder for a claim while the trust rules stay', () => {
   expect(set({ rights: { publish: [] }, trust: { 'corp:aud=web': null } })).toBe('ok')
 })
 
+it('caches the permissions of customers only while about as many have sessions', () => {
+  const { users } = world.machine
+  const first = users.permissionsOf(ANN)
+  expect(users.permissionsOf(ANN)).toBe(first)
+  for (let i = 0; i < 1_000; i++) users.permissionsOf(`customer sub=${i}`)
+  expect(users.permissionsOf(ANN)).not.toBe(first)
+})
+
 it('limits the claims of a user', () => {
   const read = Array.from({ length: limits.placeholderClaimsMax }, (_, i) => `a.{{c${i}}}`)
   expect([set({ rights: { read } }), set({ rights: { read: read.slice(1) } })]).toEqual(['LimitExceeded', 'ok'])

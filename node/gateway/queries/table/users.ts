@@ -3,7 +3,9 @@
  * since browsers cannot and the state machine must not. So a password is sent to one node only, over the socket on
  * which clients log in, and never reaches the log.
  */
+
 import { MeshError } from '../../../../wire/errors.ts'
+import { featureVersions } from '../../../../wire/features.ts'
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import type { Machine } from '../../../machine/index.ts'
@@ -33,6 +35,7 @@ export const userQueries = {
     answer: ({ omitsUsers }, { machine, access }) => ({
       users: omitsUsers ? [] : infosOf(machine),
       isOpen: access.isOpen,
+      hasPlaceholders: machine.version >= featureVersions.placeholders,
     }),
   },
   hashPassword: {

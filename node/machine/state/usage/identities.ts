@@ -6,6 +6,10 @@ export type Holder = Pick<Session, 'user' | 'identity'>
 export class Identities {
   readonly #sessions = new Map<string, Set<Session>>()
 
+  get size(): number {
+    return this.#sessions.size
+  }
+
   add(session: Session): void {
     if (session.user === '') return
     const key = keyOf(session)
