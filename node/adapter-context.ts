@@ -63,7 +63,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       advertise: (protocol, address) => core.advertise(protocol, address),
     },
     may: (session, permission, subject) => gateway.session(session)?.may(permission, subject) === true,
-    userOf: (session) => gateway.session(session)?.principal,
+    principalOf: (session) => gateway.session(session)?.principal,
     loginOf: (session) => gateway.session(session)?.user,
     renewLogin: async (id, secret) => {
       const session = gateway.session(id)

@@ -96,7 +96,7 @@ export interface KnownUser extends NamedPermissions {
 /** Looks up the users of the cluster. The state machine implements it. */
 export interface UserDirectory extends StreamNames {
   readonly count: number
-  get(name: string): KnownUser | undefined
+  stored(name: string): KnownUser | undefined
   permissionsOf(principal: string): NamedPermissions | undefined
   withToken(digest: string): KnownUser | undefined
   withAccessKey(id: string): KnownUser | undefined
@@ -128,7 +128,7 @@ const anybody: User = { name: '', kind: 'anybody' }
 const tokenHolder: User = { name: '', kind: 'tokenHolder' }
 const noUsers: UserDirectory = {
   count: 0,
-  get: () => undefined,
+  stored: () => undefined,
   permissionsOf: () => undefined,
   withToken: () => undefined,
   withAccessKey: () => undefined,
@@ -164,7 +164,7 @@ export class Access {
     this.#saltKey = options.secret || randomBytes(32)
     const { clock = systemClock, logger } = options
     this.#logins = new LoginThrottle(clock)
-    this.rateQuotas = new RateQuotas({ clock, quotasOf: (name) => this.#users.get(name)?.quotas, identityOf })
+    this.rateQuotas = new RateQuotas({ clock, quotasOf: (name) => this.#users.stored(name)?.quotas, identityOf })
     this.#accessKeys = new AccessKeys(options.accessKeySecret)
     this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
@@ -199,11 +199,11 @@ export class Access {
     const { user: name = '', password } = credentials
     if (password === undefined) throw this.rejectLogin(credentials, address)
     // Check against a dummy hash if the user has no password or is unknown, so that timing does not reveal who exists.
-    const stored = this.#users.get(name)?.password || unmatchableHash
+    const stored = this.#users.stored(name)?.password || unmatchableHash
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
     // The user may have been removed, or have got a new password, while the password was being checked.
-    if (!isRight || this.#users.get(name)?.password !== stored) throw this.rejectLogin(credentials, address)
+    if (!isRight || this.#users.stored(name)?.password !== stored) throw this.rejectLogin(credentials, address)
     return { name, kind: 'user', proof: stored }
   }
 
@@ -243,7 +243,7 @@ export class Access {
     if (names.length === 0) throw reject(`no user trusts this ${kind}`)
     const chosen = names.length === 1 ? matches[0] : matches.find(({ user }) => user === named)
     if (chosen !== undefined) {
-      const claims = this.#users.get(chosen.user)?.claims ?? []
+      const claims = this.#users.stored(chosen.user)?.claims ?? []
       if (!isDistinct(claims, identity)) {
         const needed = [...new Set([claims.join(' and '), 'sub'])].join(' or ')
         throw reject(`the user '${chosen.user}' needs the token's ${needed}, as a string or an integer below 2^53`)
@@ -266,7 +266,7 @@ export class Access {
   }
 
   #principalFor(name: string, identity: Identity): string | undefined {
-    const claims = this.#users.get(name)?.claims
+    const claims = this.#users.stored(name)?.claims
     return claims?.length ? principalFor(name, claims, identity) : undefined
   }
 
@@ -307,7 +307,7 @@ export class Access {
 
   /** A user without verifiers gets one that matches no password, so that the exchange does not reveal who exists. */
   scramVerifier(name: string, hash: ScramHash): ScramVerifier {
-    const stored = this.#users.get(name)?.scram
+    const stored = this.#users.stored(name)?.scram
     return stored ? verifierIn(stored, hash) : unmatchableVerifier(hash, this.#saltKey, name)
   }
 
@@ -318,7 +318,7 @@ export class Access {
   async authenticateScram(name: string, verifier: ScramVerifier, isRight: boolean, address = ''): Promise<User> {
     // All correct SCRAM proofs of a user count as one login attempt, since a client opens many connections at once.
     await this.#logins.attempt(name, address, async () => isRight, isRight ? verifier.stored : Symbol())
-    const known = this.#users.get(name)
+    const known = this.#users.stored(name)
     if (!isRight || known === undefined || known.scram !== verifier.stored)
       throw this.rejectLogin({ user: name }, address)
     return { name, kind: 'user', proof: known.password }
@@ -428,7 +428,7 @@ export class Access {
   /** Whether the user could still log in with the same credentials. */
   isCurrent({ kind, name, proof, identity, deadlineMs }: User): boolean {
     if (kind !== 'user') return kind === 'tokenHolder' || this.isOpen
-    const known = this.#users.get(name)
+    const known = this.#users.stored(name)
     if (known === undefined || proof === undefined) return false
     if (deadlineMs !== undefined && this.remainingMs(deadlineMs) <= 0) return false
     if (proof === FORMER_LOGIN || known.trust.has(proof)) return true
@@ -442,16 +442,16 @@ export class Access {
    * the password changes.
    */
   ticketFor({ kind, name, proof = '' }: User): string | undefined {
-    return kind === 'user' && this.#users.get(name)?.password === proof ? this.#signature(name, proof) : undefined
+    return kind === 'user' && this.#users.stored(name)?.password === proof ? this.#signature(name, proof) : undefined
   }
 
   /** Only the name of an existing user is logged, since people type their tokens and passwords into that field. */
   #loggedName(user: string | undefined): string {
-    return user !== undefined && this.#users.get(user) !== undefined ? user : 'unknown'
+    return user !== undefined && this.#users.stored(user) !== undefined ? user : 'unknown'
   }
 
   #withTicket(name: string, ticket: string | undefined): User | undefined {
-    const proof = this.#users.get(name)?.password
+    const proof = this.#users.stored(name)?.password
     if (ticket === undefined || !proof) return undefined
     const isValid = timingSafeEqual(digest(ticket), digest(this.#signature(name, proof)))
     return isValid ? { name, kind: 'user', proof } : undefined

@@ -438,7 +438,7 @@ export class Gateway implements ClientEffects {
     const { protocol = Protocol.sdk } = handshake.socket
     const local = handshake.socket.isLocal === true && { isLocal: true }
     // A subject may be long, so the state keeps a digest.
-    const holder = identityOf(handshake.user) !== user && {
+    const ofIdentity = identityOf(handshake.user) !== user && {
       identity: digestToken(identityOf(handshake.user)).slice(0, 32),
     }
     const command: NodeCommand =
@@ -454,7 +454,7 @@ export class Gateway implements ClientEffects {
             protocol,
             ...of,
             ...local,
-            ...holder,
+            ...ofIdentity,
           }
         : { type: 'attach', ...boot, nonce, session, connection, held, ...of }
     replica.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(replica.id.id, command))

@@ -20,14 +20,14 @@ function hashOf(password: string): Promise<string> {
 
 /** The users of a cluster, as the test changes them. */
 class Users implements UserDirectory {
-  permissionsOf = (name: string) => this.get(name)
+  permissionsOf = (name: string) => this.stored(name)
   readonly all = new Map<string, KnownUser>()
 
   get count(): number {
     return this.all.size
   }
 
-  get(name: string): KnownUser | undefined {
+  stored(name: string): KnownUser | undefined {
     return this.all.get(name)
   }
 

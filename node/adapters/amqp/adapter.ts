@@ -109,7 +109,7 @@ class AmqpHandler implements ProtocolHandler {
         }),
       connect: (login, name) => logIn(socket, login, name, { describeAmqp: () => connection.describe(socket) }),
       isCertificateTrusted: identity && (() => this.#host.isTrusted(identity)),
-      userOf: (client) => this.#host.userOf(RawClient.of(client).session),
+      principalOf: (client) => this.#host.principalOf(RawClient.of(client).session),
       throttleOf: (client) => this.#host.throttleOf(RawClient.of(client).session),
       updateSecret: async (client, secret) => {
         const { session } = RawClient.of(client)

@@ -74,7 +74,7 @@ export interface ConnectionOptions {
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
   readonly isCertificateTrusted?: (() => Promise<boolean>) | undefined
-  readonly userOf: (client: Client) => string | undefined
+  readonly principalOf: (client: Client) => string | undefined
   readonly throttleOf: (client: Client) => Throttle | undefined
   /** Replaces the provider's token with which the client has logged in. Rejects with MeshError. */
   readonly updateSecret: (client: Client, secret: string) => Promise<void>
@@ -189,13 +189,14 @@ export class AmqpConnection {
   }
 
   #negotiate(): Negotiation {
-    const { clock, handshakeTimeoutMs, serverProperties, openVirtualHost, isCertificateTrusted, userOf } = this.#options
+    const { clock, handshakeTimeoutMs, serverProperties, openVirtualHost, isCertificateTrusted, principalOf } =
+      this.#options
     const stream = this.#stream
     return new Negotiation({
       serverProperties,
       openVirtualHost,
       isCertificateTrusted,
-      userOf,
+      principalOf,
       send: (method) => this.#stream.send(0, method),
       connect: (login, name) => this.#connect(login, name),
       pause: () => {

@@ -41,7 +41,7 @@ export interface NegotiationCallbacks {
   /** Undefined unless the client has presented a verified certificate. */
   readonly isCertificateTrusted: (() => Promise<boolean>) | undefined
   /** Returns the name of the client's user, which is empty if it has none. */
-  userOf(client: Client): string | undefined
+  principalOf(client: Client): string | undefined
   send(method: Method): void
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   connect(login: Login, name: string): Promise<Client>
@@ -102,7 +102,7 @@ export class Negotiation {
     this.#callbacks.connect(login, nameOf(clientProperties)).then(
       (client) => {
         this.#client = client
-        this.#user = this.#callbacks.userOf(client) || login.user
+        this.#user = this.#callbacks.principalOf(client) || login.user
         this.#expected = 'connection.tune-ok'
         const limits = { channelMax: CHANNEL_MAX, frameMax: FRAME_MAX, heartbeat: HEARTBEAT_SECONDS }
         this.#callbacks.send({ name: 'connection.tune', ...limits })

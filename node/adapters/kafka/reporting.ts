@@ -51,7 +51,7 @@ export function auditRejection({ host, raw, api }: RequestContext, subject: stri
 
 export function refusal(context: RequestContext, code: Code, need: Need, subject: string): KafkaError {
   auditRejection(context, subject, 'Forbidden')
-  return new KafkaError(code, missingPermission(context.host.userOf(context.raw.session) ?? '', need, subject))
+  return new KafkaError(code, missingPermission(context.host.principalOf(context.raw.session) ?? '', need, subject))
 }
 
 /** Audits a KafkaError of the change. A denied permission was already audited where it was checked. */

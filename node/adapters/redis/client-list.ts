@@ -14,7 +14,7 @@ const LIST_BYTES_MAX = 16 * 1024 * 1024
 export async function listClients(connections: Iterable<Connection>, user: string | null): Promise<string | null> {
   let text = ''
   await inSlices(systemClock, [...connections], (connection) => {
-    const isListed = !connection.details.socket.destroyed && (user === null || userOf(connection) === user)
+    const isListed = !connection.details.socket.destroyed && (user === null || principalOf(connection) === user)
     if (isListed && text.length <= LIST_BYTES_MAX) text += describeClient(connection)
   })
   return text.length <= LIST_BYTES_MAX ? text : null
@@ -51,7 +51,7 @@ export function describeClient(connection: Connection): string {
     omem: socket.writableLength,
     'tot-mem': socket.readableLength + (queued?.bytes ?? 0) + heldBytesOf(connection) + socket.writableLength,
     cmd: details.command?.toLowerCase() ?? 'NULL',
-    user: (userNameOf(userOf(connection) ?? '') || 'default').replace(/[^!-~]/g, '?'),
+    user: (userNameOf(principalOf(connection) ?? '') || 'default').replace(/[^!-~]/g, '?'),
     resp: connection.version,
     'lib-name': details.library['LIB-NAME'],
     'lib-ver': details.library['LIB-VER'],
@@ -60,8 +60,8 @@ export function describeClient(connection: Connection): string {
   return `${pairs.join(' ')}\n`
 }
 
-function userOf({ login, services }: Connection): string | undefined {
-  return login.raw && services.host.userOf(login.raw.session)
+function principalOf({ login, services }: Connection): string | undefined {
+  return login.raw && services.host.principalOf(login.raw.session)
 }
 
 function addressOf(host = '', port = 0): string {

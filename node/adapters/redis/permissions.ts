@@ -28,7 +28,7 @@ export interface Denial {
 /** Returns the first permission that the connection's user lacks for the request. Throws an error reply for a bad key. */
 export function denialOf({ login, services: { host }, database }: Connection, request: Request): Denial | undefined {
   const session = login.raw?.session
-  const user = session === undefined ? undefined : host.userOf(session)
+  const user = session === undefined ? undefined : host.principalOf(session)
   if (!user) return undefined
   const denial = (need: Need, subject: string) =>
     host.may(session!, need, subject) ? undefined : { subject, message: missingPermission(user, need, subject) }

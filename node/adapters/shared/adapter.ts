@@ -121,7 +121,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
   readonly may: (session: number, need: Need, subject?: string) => boolean
   /** The principal of a session: empty if it has no user, and undefined once the session is no longer attached here. */
-  readonly userOf: (session: number) => string | undefined
+  readonly principalOf: (session: number) => string | undefined
   /** The current login of a session, with its identity and deadline. Undefined once it is no longer attached here. */
   readonly loginOf: (session: number) => User | undefined
   /**

@@ -146,7 +146,7 @@ export async function nodes(call: Call, only?: string): Promise<object[]> {
 }
 
 export function whoami({ access, user, source }: Call): object {
-  const known = user.kind === 'user' ? source.replica.machine.users.get(user.name) : undefined
+  const known = user.kind === 'user' ? source.replica.machine.users.stored(user.name) : undefined
   const tags = tagsOf(known ?? { rights: { admin: access.may(user, 'admin') } })
   return { name: user.name || (user.kind === 'anybody' ? 'guest' : user.kind), tags }
 }

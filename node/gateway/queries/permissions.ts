@@ -158,7 +158,7 @@ export class QueryPermissions {
       user: name,
       ...(identity && { identity: describeIdentity(identity) }),
       ...(principal && { placeholders: placeholdersOf(principal) }),
-      ...(user && this.#machine.users.get(name)?.scram && { hasScram: true }),
+      ...(user && this.#machine.users.stored(name)?.scram && { hasScram: true }),
     }
     const own = user && { permissions: { rights: user.rights, denied: user.denied }, login }
     if (this.session.may('observe')) return own === undefined ? status : { ...status, ...own }

@@ -6,8 +6,8 @@ export class Tally {
   readonly #counts = new Map<string, number>()
   readonly #nameOf: (key: string) => string
 
-  /** By default the keys are principals, and those of one user share a counter. With `String`, each key has its own. */
-  constructor(nameOf = userNameOf) {
+  /** The keys for which `nameOf` returns the same name share a counter. */
+  constructor(nameOf: (key: string) => string = String) {
     this.#nameOf = nameOf
   }
 
@@ -33,13 +33,20 @@ export class Tally {
   }
 }
 
+/** A counter for each user. Its keys are principals, and those of one user share a counter. */
+export class UserTally extends Tally {
+  constructor() {
+    super(userNameOf)
+  }
+}
+
 /**
  * One queue's or partition's share of a `Tally`, which keeps a sum for each name. When the queue or partition is
  * emptied, its whole share can be subtracted without visiting each message.
  */
 export class Subtotal {
   readonly #total: Tally
-  #own = new Tally()
+  #own = new UserTally()
 
   constructor(total: Tally) {
     this.#total = total
@@ -62,7 +69,7 @@ export class Subtotal {
   clear(): number {
     const own = this.#own
     for (const [name, count] of own) this.#total.add(name, -count)
-    this.#own = new Tally()
+    this.#own = new UserTally()
     return own.size
   }
 }

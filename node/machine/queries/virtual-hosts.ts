@@ -16,7 +16,7 @@ export function virtualHostNames({ exchanges }: State): string[] {
 
 export function virtualHostRows(state: State): VirtualHostRow[] {
   const { virtualHosts, virtualHostMetadata } = state.exchanges
-  const [queues, exchanges] = [new Tally(String), new Tally(String)]
+  const [queues, exchanges] = [new Tally(), new Tally()]
   for (const name of [...state.queues.keys(), ...state.streams.keys()])
     queues.add(prefixIn(name, virtualHosts) ?? '', 1)
   for (const { name } of state.exchanges.declared) exchanges.add(prefixIn(name, virtualHosts) ?? '', 1)

@@ -15,7 +15,7 @@ import {
 import type { VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
 import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
-import { Tally } from '../base/tally.ts'
+import { Tally, UserTally } from '../base/tally.ts'
 import { hashOf, type Share, winnerOf } from '../matchers/consistent-hash.ts'
 import { HeaderMatcher, type Headers } from '../matchers/header-matcher.ts'
 import { TopicCache } from '../matchers/topic-cache.ts'
@@ -227,13 +227,13 @@ export class Exchanges<Q extends Named> {
   /** The exchanges that are not built in, in no particular order. */
   readonly declared = new Set<Exchange<Q>>()
   /** For each header name, the number of consistent-hash exchanges that route by that header. */
-  readonly hashedHeaders = new Tally(String)
+  readonly hashedHeaders = new Tally()
   /** The numbers of exchanges and of bindings that count toward each user's quotas. */
-  readonly byCreator = new Tally()
-  readonly bindingsByOwner = new Tally()
+  readonly byCreator = new UserTally()
+  readonly bindingsByOwner = new UserTally()
   /** How many bytes the adapters' settings of all exchanges count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
-  readonly protocolBytesByCreator = new Tally()
+  readonly protocolBytesByCreator = new UserTally()
   /**
    * Caches which exchanges can receive records of the streams that a user is denied. Cleared when streams or the routes
    * between exchanges change.

@@ -17,7 +17,7 @@ import type { GroupCounts } from '../../redis-keyspace/values/stream-group.ts'
 import { NO_COUNTS } from '../../redis-keyspace/values/stream-groups.ts'
 import type { Rejection } from './outcomes.ts'
 import { keyDirectoryOf, type Redrive, type Session, type State, type Stream } from './state.ts'
-import type { Holder } from './usage/identities.ts'
+import type { SessionIdentity } from './usage/identities.ts'
 
 /** The quotas from which a stream reserves capacity when it is declared. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
@@ -124,13 +124,13 @@ export function sessionRejection(state: State, user: string): ReturnType<typeof 
  */
 export function identityRejection(
   state: State,
-  holder: Holder & Transport,
+  identity: SessionIdentity & Transport,
   isNew: boolean,
 ): ReturnType<typeof quotaRejection> {
-  const most = state.users.get(holder.user)?.quotas.connectionsPerIdentity
-  if (most === undefined || servesHttp(holder)) return undefined
-  const sessions = sessionsOf(state, holder).filter((each) => !servesHttp(each))
-  const message = exceededQuota(userNameOf(holder.user), 'connectionsPerIdentity', most)
+  const most = state.users.get(identity.user)?.quotas.connectionsPerIdentity
+  if (most === undefined || servesHttp(identity)) return undefined
+  const sessions = sessionsOf(state, identity).filter((each) => !servesHttp(each))
+  const message = exceededQuota(userNameOf(identity.user), 'connectionsPerIdentity', most)
   if (sessions.filter(({ attached }) => attached !== undefined).length >= most)
     return { code: 'LimitExceeded', message }
   if (!isNew || sessions.length < most + Math.max(most, limits.identitySessionsBeyondQuotaMin)) return undefined
@@ -167,8 +167,8 @@ export function privateQueueRejection(
   return { code: 'LimitExceeded', message: exceededQuota(userNameOf(session.user), 'privateQueuesPerIdentity', most) }
 }
 
-function sessionsOf(state: State, holder: Holder): Session[] {
-  const sessions = state.users.identities.sessionsOf(holder)
+function sessionsOf(state: State, identity: SessionIdentity): Session[] {
+  const sessions = state.users.identities.sessionsOf(identity)
   state.workUnits += sessions.length >> 6
   return sessions
 }

@@ -5,7 +5,7 @@
 
 import { queueDestination } from '../../../wire/model/destination.ts'
 import { base64Bytes, type MissedPolicy, type ScheduleDefinition } from '../../../wire/model/schedule.ts'
-import { Tally } from '../base/tally.ts'
+import { UserTally } from '../base/tally.ts'
 
 /** The stored form of a schedule's definition, with defaults. It omits the owner, the pause and undefined fields. */
 export type StoredDefinition = Omit<ScheduleDefinition, 'owner' | 'paused'> & { readonly missed: MissedPolicy }
@@ -70,8 +70,8 @@ export class Schedules {
   /** The schedules, in the order of their generated ids. */
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
-  readonly #countsByOwner = new Tally()
-  readonly bytesByOwner = new Tally()
+  readonly #countsByOwner = new UserTally()
+  readonly bytesByOwner = new UserTally()
   #bytes = 0
 
   get size(): number {

@@ -24,7 +24,7 @@ import {
 } from '../../../wire/model/permissions/types.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import { ROUTES_CACHED_MAX } from '../base/constants.ts'
-import { Tally } from '../base/tally.ts'
+import { UserTally } from '../base/tally.ts'
 import { type TrustEntry, TrustIndex } from './trust-index.ts'
 import { Identities } from './usage/identities.ts'
 
@@ -162,16 +162,16 @@ export class Users {
    * The number of queues and streams that each user has created, for the quota. The count outlasts the deletion of the
    * user, as does the count of sessions in `connections`.
    */
-  readonly queues = new Tally()
+  readonly queues = new UserTally()
   /** Number of attached sessions by the name of their user. */
-  readonly connections = new Tally()
+  readonly connections = new UserTally()
   /** Number of attached and detached sessions by the name of their user. */
-  readonly sessions = new Tally()
+  readonly sessions = new UserTally()
   readonly identities = new Identities()
   /**
    * The bytes of adapters' queue settings, as counted for `limits.protocolBytesMax`, by the user who created the queue.
    */
-  readonly protocolBytes = new Tally()
+  readonly protocolBytes = new UserTally()
 
   /** `hasPlaceholders` tells whether the machine version has them. Before that, braces are ordinary characters. */
   constructor(hasPlaceholders: () => boolean) {

@@ -7,7 +7,7 @@ import { DATABASES, databaseOf } from '../../redis-keyspace/base/names.ts'
 import { GroupUsage, type StreamGroups } from '../../redis-keyspace/values/stream-groups.ts'
 import { groupsIn, heapBytesOf, type Value } from '../../redis-keyspace/values/value.ts'
 import { Heap } from '../base/heap.ts'
-import { Tally } from '../base/tally.ts'
+import { UserTally } from '../base/tally.ts'
 import { REGISTRATION_KEY } from '../redis/frameworks/keys.ts'
 import type { CompactedRow } from './compacted-row.ts'
 import type { KeySelection } from './key-selection.ts'
@@ -63,7 +63,7 @@ export class KeyDirectory {
   readonly byUser = new Map<string, KeyTotals>()
   /** The size of the keys with which workers register, in all and by their last writer. They have their own reserve. */
   registrationBytes = 0
-  readonly registrationBytesByUser = new Tally()
+  readonly registrationBytesByUser = new UserTally()
   /** The number of keys whose values are in memory and not in the log. */
   residents = 0
   /** The consumer groups of the streams in memory, and the names of the streams that have some. */

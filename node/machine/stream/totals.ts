@@ -1,6 +1,6 @@
 /** Totals over all streams, which the cluster-wide limits are checked against. */
 
-import { Tally } from '../base/tally.ts'
+import { UserTally } from '../base/tally.ts'
 import type { CompactedMessages } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
@@ -25,8 +25,8 @@ export class StreamTotals {
    * The numbers of offset ranges that partitions track for transactions and for deleted messages, by the creator of the
    * stream. Quotas limit both numbers.
    */
-  readonly transactionSpansByCreator = new Tally()
-  readonly deletedSpansByCreator = new Tally()
+  readonly transactionSpansByCreator = new UserTally()
+  readonly deletedSpansByCreator = new UserTally()
   /**
    * The count and size of all messages in compacted streams. `compactedReplaced` counts the messages whose key has a
    * newer message.

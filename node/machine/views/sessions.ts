@@ -83,7 +83,7 @@ export class SessionsView extends View {
 
 export class UsersView extends View {
   /** The user as it was set. Its patterns may have placeholders, so check permissions with `permissionsOf`. */
-  readonly get = this.query(({ users }, name: string) => users.stored(name))
+  readonly stored = this.query(({ users }, name: string) => users.stored(name))
   readonly permissionsOf = this.query(({ users }, principal: string) => users.get(principal))
   /** All users, in the order in which they were made. */
   readonly all = this.query(({ users }) => [...users])

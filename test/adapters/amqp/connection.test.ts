@@ -100,7 +100,7 @@ beforeAll(async () => {
           requestBudget: new RequestBudget(32 * MIB),
           sendBudget: new SendBudget(clock),
           handshakeTimeoutMs,
-          userOf: () => '',
+          principalOf: () => '',
           throttleOf: () => undefined,
           updateSecret: async () => {},
           connect: (_, name) => node.connect({ name, token: '', reconnect: false, logger: false }),

@@ -106,7 +106,7 @@ it('SCRAM verifiers come with their password, and go with it', () => {
     { rights: { observe: true } },
     { password: HASHES[1]! },
   ]
-  expect(changes.map((each) => [change(each), world.machine.users.get('ann')!.scram])).toEqual([
+  expect(changes.map((each) => [change(each), world.machine.users.stored('ann')!.scram])).toEqual([
     ['Validation', ''],
     ['ok', VERIFIERS],
     ['ok', VERIFIERS],

@@ -159,7 +159,7 @@ describe('a user without manage', () => {
     ]
     expect(more.map((fields) => code({ ...own, ...fields }))).toEqual(more.map(() => 'Forbidden'))
     expect(code(own)).toBe('ok')
-    expect(world.machine.users.get('a')!.password).toBe(HASH)
+    expect(world.machine.users.stored('a')!.password).toBe(HASH)
     expect(scene(4).code(own)).toBe('Forbidden')
   })
 })

@@ -108,7 +108,7 @@ it('keeps a pattern of machine version 9 literal until it is set again', () => {
   world.apply()
   expect(permissions('customer')).toEqual(literal)
   // As `meshmq user allow` and an exported file do.
-  expect(set({ rights: world.machine.users.get('customer')!.rights })).toBe('ok')
+  expect(set({ rights: world.machine.users.stored('customer')!.rights })).toBe('ok')
   expect(permissions(ANN)).toEqual(literal)
   set({ rights: { publish: ['a.{{sub}}'] } })
   expect(permissions(ANN).rights).toEqual({ publish: ['a.ann'] })

@@ -88,7 +88,7 @@ it.each([
 ])('limits the %s of all rules, and frees those of a removed user', (_, rules, users) => {
   for (let i = 0; i < users; i++) expect(codeOf(trust(`u${i}`, rules))).toBe('ok')
   expect(codeOf(trust('ann', ['a:b=c']))).toBe('LimitExceeded')
-  expect(world.machine.users.get('ann')).toBeUndefined()
+  expect(world.machine.users.stored('ann')).toBeUndefined()
   operator.control({ type: 'removeUser', user: 'u0' })
   expect(codeOf(trust('ann', rules))).toBe('ok')
 })
@@ -102,7 +102,7 @@ it('names the changed rules in the audit log, but no invalid ones', () => {
 it('ignores rules and marks in machine version 8', () => {
   start(8)
   expect(detailOf(trust('ann', ['a:b=c']))).toBeUndefined()
-  expect(world.machine.users.get('ann')!.trust.size).toBe(0)
+  expect(world.machine.users.stored('ann')!.trust.size).toBe(0)
   const ann = world.open({ user: 'ann', trusted: true })
   expect(codeOf(ann.control({ type: 'setUser', user: 'ann', password }))).toBe('ok')
 })

@@ -282,7 +282,7 @@ describe('the command setUser', () => {
     operator.control({ type: 'setUser', user, password: PASSWORD, tokens: { a: digestOf('a'), b: digestOf('b') } })
     setPermissions(user, { publish: ['a'], manage: true })
     operator.control({ type: 'setUser', user, tokens: { a: null, c: digestOf('c') }, rights: { publish: ['b'] } })
-    const ann = world.machine.users.get(user)!
+    const ann = world.machine.users.stored(user)!
     expect(ann.password).toBe(PASSWORD)
     expect([...ann.tokens]).toEqual([
       ['b', digestOf('b')],
@@ -318,7 +318,7 @@ it('A checkpoint has the users and who owns which session', () => {
   const restored = restoredFrom(chunks)
   expect(hexOf(restored.checkpoint().chunks())).toBe(hexOf(chunks))
   expect(restored.inspect(brokenInvariants)).toEqual([])
-  expect(restored.users.withToken(digestOf('a'))?.rights).toEqual(world.machine.users.get('ann')!.rights)
+  expect(restored.users.withToken(digestOf('a'))?.rights).toEqual(world.machine.users.stored('ann')!.rights)
   const forbidden = ann.publishFrame('c')
   const outcome = codeOf(world.apply(forbidden))
   expect(outcome).toBe('Forbidden')

@@ -1,6 +1,6 @@
 /** The checks of the invariants about consumer groups (../invariants.ts). */
 
-import { Tally } from '../../../node/machine/base/tally.ts'
+import { UserTally } from '../../../node/machine/base/tally.ts'
 import { dueMsOf } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
 import { partitionsIn, subscriptionCharacters } from '../../../node/machine/kafka/state/assignments.ts'
 import { charactersOf, type KafkaGroup } from '../../../node/machine/kafka/state/groups.ts'
@@ -17,7 +17,7 @@ export function* phaseViolations(state: State): Iterable<string> {
 export function* totalViolations(state: State): Iterable<string> {
   const [{ consumerGroups }, { streams }] = [kafkaOf(state), state]
   let [members, offsets, characters, tracked] = [0, 0, 0, 0]
-  const uncounted = new Tally()
+  const uncounted = new UserTally()
   for (const [user, count] of consumerGroups.charactersByUser) uncounted.add(user, -count)
   for (const group of consumerGroups.byName.values()) {
     const before = characters

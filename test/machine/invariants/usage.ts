@@ -21,7 +21,7 @@ const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATE
 
 export function* usageViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
   if (state.usage.quotaOwner !== undefined) yield 'a quota owner between two entries'
-  const counts = new Tally(String)
+  const counts = new Tally()
   const users = new Set(
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )

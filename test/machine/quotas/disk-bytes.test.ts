@@ -1,6 +1,6 @@
 /** The quota `diskBytes`. Unless a test says otherwise, the machine is restored from a checkpoint after every entry. */
 import { describe, expect, it } from 'vitest'
-import { Tally } from '../../../node/machine/base/tally.ts'
+import { UserTally } from '../../../node/machine/base/tally.ts'
 import { PartitionUsage } from '../../../node/machine/stream/usage.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
@@ -172,7 +172,7 @@ describe('messages in streams', () => {
   })
 
   it('are summed in few spans, which exceed the kept messages by at most 1/64 of the peak', () => {
-    const total = new Tally()
+    const total = new UserTally()
     const usage = new PartitionUsage(total)
     for (let end = 1; end <= 200_000; end++) usage.add(end % 2 === 0 ? 'ann' : 'bob', end, USAGE)
     for (const { ends } of usage.quotaOwners) expect(ends.length).toBeLessThan(700)

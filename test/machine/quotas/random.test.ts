@@ -74,7 +74,7 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
     if (random.chance(0.1)) limit(drawQuotas(random, drawn), random.oneOf('ann', 'ann', 'bob'))
     world.timeMs += random.maybe(0.1, 40, 2000, 1_000_000) ?? 1
     const [overrunBefore, keysBefore] = [overrun(), keys()]
-    const [before, { quotas }] = [machine.users.usage('ann'), machine.users.get('ann')!]
+    const [before, { quotas }] = [machine.users.usage('ann'), machine.users.stored('ann')!]
     const [frames, transaction, sender] = [kafka.draw(), redis.withIds(redis.transaction()), random.oneOf(ann, bob)]
     const pipeline = pipelineFrame(sender, [transaction, redis.residentTransaction()], 300)
     sender.sequence += pipeline.topics.length

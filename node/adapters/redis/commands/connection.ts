@@ -68,7 +68,7 @@ async function list(connection: Connection, args: Args): Promise<Reply> {
   const isWanted = filterOf(args.slice(2))
   const { host } = connection.services
   const { session } = await connection.client()
-  const user = host.may(session, 'observe') ? null : host.userOf(session)
+  const user = host.may(session, 'observe') ? null : host.principalOf(session)
   if (user === undefined) throw noLogin
   const lists = await host.redisClients.list(user)
   if (lists.includes(null))

@@ -97,14 +97,14 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     const view = host.viewOf(raw.session)
     const withheld = host.redis.withheldMessages().filter(([name]) => view.allows('queueStats', name))
     const fields: Fields = { withheld_messages: JSON.stringify(withheld), sees_all_keys: Number(view.may('see', '#')) }
-    for (const { quota, used, limit } of host.redis.quotasOf(host.userOf(raw.session) ?? ''))
+    for (const { quota, used, limit } of host.redis.quotasOf(host.principalOf(raw.session) ?? ''))
       fields[`quota_${quota}`] = `used=${used},limit=${limit}`
     return fields
   },
   Keyspace({ services, login: { raw } }) {
     const fields: Fields = {}
     // The counts would show one customer what the others do.
-    if (raw && hasClaims(services.host.userOf(raw.session) ?? '') && !services.host.may(raw.session, 'observe'))
+    if (raw && hasClaims(services.host.principalOf(raw.session) ?? '') && !services.host.may(raw.session, 'observe'))
       return fields
     for (const [database, { keys, expiring, hashesWithFieldTtls }] of services.host.redis.keyCounts().entries()) {
       // `avg_ttl` is always 0, which is what Redis reports while it has no estimate.

@@ -137,7 +137,7 @@ export class Reads {
   async require(name: string, needs: readonly Need[]): Promise<void> {
     const missing = () => needs.find((need) => !this.view.may(need, name))
     if (missing() !== undefined) await this.catchUp()
-    const [need, user] = [missing(), this.#host.userOf(this.#session)]
+    const [need, user] = [missing(), this.#host.principalOf(this.#session)]
     if (need === undefined) return
     if (user === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
     this.#host.auditOf(this.#session)?.rejected({ action: 'put', subject: name, isRoutine: true }, 'Forbidden')

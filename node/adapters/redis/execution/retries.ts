@@ -117,7 +117,7 @@ export class Retries {
     const { host, longAttempts } = this.#connection.services
     // A backoff must not keep other clients waiting for room. Only one long attempt is planned and sent at a time.
     this.#connection.releaseBudgets()
-    return longAttempts.run(host.userOf(this.#raw.session) ?? '', this.#long, this.#signal, send, attemptResultOf)
+    return longAttempts.run(host.principalOf(this.#raw.session) ?? '', this.#long, this.#signal, send, attemptResultOf)
   }
 
   #resultOf(outcome: Outcome): Reason | Outcome {

@@ -42,7 +42,7 @@ function subscribe(kind: ListenerKind): Command {
     async run(connection, args) {
       const { subscriptions, services } = connection
       const [names, { session }] = [args.slice(1), await connection.client()]
-      const user = services.host.userOf(session)
+      const user = services.host.principalOf(session)
       if (user === undefined) throw noLogin
       if (subscriptions.size + names.length > SUBSCRIPTIONS_MAX) {
         throw refusal(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
@@ -97,7 +97,7 @@ function publish(isShard: boolean): PlannedCommand {
       const rejectionOf = ([, name, value]: Args): Refusal | undefined => {
         const { session } = login.raw!
         if (!services.host.may(session, 'publish', channelOf(name!)))
-          return forbidden(services.host.userOf(session) ?? '', 'publish', name!)
+          return forbidden(services.host.principalOf(session) ?? '', 'publish', name!)
         if (value!.length <= bytesMax) return undefined
         return refusal(`a message of Pub/Sub may have ${bytesMax} bytes, and this one has ${value!.length}`)
       }

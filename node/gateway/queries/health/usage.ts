@@ -20,7 +20,7 @@ export function* usageOf(
   permissions: QueryPermissions,
 ): Generator<undefined, UserUsage> {
   if (user === '') throw new MeshError('Validation', 'this client is not logged in as a user, so it must name one')
-  const limits = machine.users.get(user)?.quotas
+  const limits = machine.users.stored(user)?.quotas
   if (limits === undefined) throw new MeshError('NotFound', `there is no user '${user}'`)
   const identityQuotas = IDENTITY_QUOTAS.flatMap((quota) => {
     const limit = limits[quota]

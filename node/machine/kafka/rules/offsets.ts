@@ -15,7 +15,7 @@ import {
 import { partitionIdOf } from '../../../../wire/model/kafka/group-assignment.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
-import { Tally } from '../../base/tally.ts'
+import { UserTally } from '../../base/tally.ts'
 import { invalid, isIn, limitRejection } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import { deny } from '../../routing/authorize.ts'
@@ -226,7 +226,7 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
 export function excessOfCommits(state: State, user: string, commits: readonly Commit[]): Rejection | undefined {
   const { consumerGroups } = kafkaOf(state)
   let [addedGroups, addedOffsets, addedCharacters] = [0, 0, 0]
-  const addedByCreator = new Tally()
+  const addedByCreator = new UserTally()
   for (const commit of commits) {
     const [group, offsets] = [consumerGroups.byName.get(commit.group), currentOf(state, commit.offsets)]
     if (group === undefined && offsets.length > 0) addedGroups++

@@ -8,7 +8,7 @@ import type {
   PartitionOffset,
 } from '../../../../wire/model/consumer-group.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
-import { Tally } from '../../base/tally.ts'
+import { UserTally } from '../../base/tally.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Due } from '../../state/state.ts'
 import { type GroupProgress, NO_PROGRESS } from '../../stream/group-progress.ts'
@@ -84,17 +84,17 @@ export class KafkaGroups {
    */
   readonly members = new Map<number, Member>()
   readonly #groupsByMember = new Map<Member, KafkaGroup>()
-  readonly membersByUser = new Tally()
+  readonly membersByUser = new UserTally()
   /** The number of partitions that all groups of the type `consumer` track. The next field splits it by creator. */
   partitions = 0
-  readonly partitionsByUser = new Tally()
+  readonly partitionsByUser = new UserTally()
   offsets = 0
   /** The number of committed offsets by the creators of their groups, for the quota `committedOffsets`. */
-  readonly offsetsByUser = new Tally()
+  readonly offsetsByUser = new UserTally()
   /** The total length of protocols, subscriptions, assignments and offset metadata, which has a limit. */
   characters = 0
   /** `characters`, split by the users who created the groups. */
-  readonly charactersByUser = new Tally()
+  readonly charactersByUser = new UserTally()
   /**
    * The machine time at which a node last failed or started, which extends the members' session timeouts. 0 while there
    * is no group.

@@ -5,7 +5,7 @@
 
 import { Deque } from '../../../../wire/collections/deque.ts'
 import type { PartitionOffset } from '../../../../wire/model/consumer-group.ts'
-import { Tally } from '../../base/tally.ts'
+import { UserTally } from '../../base/tally.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Due } from '../../state/state.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
@@ -112,7 +112,7 @@ export class Producers {
   /** The number of producers plus the number of their partitions, for the limit `producers`. */
   rows = 0
   /** Each user's usage of the quota `producers`: producers, their partitions, and the items of open transactions. */
-  readonly rowsByUser = new Tally()
+  readonly rowsByUser = new UserTally()
   /** Each user's producers, least recently used first. Producers with a transactional id are kept separately. */
   readonly #byUser = new Map<string, readonly [plain: Set<Producer>, named: Set<Producer>]>()
   /**

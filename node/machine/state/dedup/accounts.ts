@@ -2,7 +2,7 @@
  * Counts the stored dedup ids by user and by queue, for quotas and limits. Each id points to a counter, its *account*.
  * So the ids of a deleted queue are invalidated (*released*) in one step, however many there are.
  */
-import { Tally } from '../../base/tally.ts'
+import { UserTally } from '../../base/tally.ts'
 
 /**
  * Counts the dedup ids of the messages that one user has sent directly to one queue. The user's messages to topics and
@@ -23,8 +23,8 @@ export interface DedupAccount {
 }
 
 export class DedupAccounts {
-  readonly idsByUser = new Tally()
-  readonly charactersByUser = new Tally()
+  readonly idsByUser = new UserTally()
+  readonly charactersByUser = new UserTally()
   /** The number and total length of the dedup ids that were invalidated before their expiry, but still take memory. */
   readonly released = { ids: 0, characters: 0 }
   /**

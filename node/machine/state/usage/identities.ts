@@ -1,7 +1,7 @@
 /** The sessions of each identity, for the quotas on its connections and private queues. */
 import type { Session } from '../objects/session.ts'
 
-export type Holder = Pick<Session, 'user' | 'identity'>
+export type SessionIdentity = Pick<Session, 'user' | 'identity'>
 
 export class Identities {
   readonly #sessions = new Map<string, Set<Session>>()
@@ -21,11 +21,11 @@ export class Identities {
     if (sessions?.delete(session) && sessions.size === 0) this.#sessions.delete(keyOf(session))
   }
 
-  sessionsOf(holder: Holder): Session[] {
-    return [...(this.#sessions.get(keyOf(holder)) ?? [])]
+  sessionsOf(identity: SessionIdentity): Session[] {
+    return [...(this.#sessions.get(keyOf(identity)) ?? [])]
   }
 }
 
-function keyOf({ user, identity }: Holder): string {
+function keyOf({ user, identity }: SessionIdentity): string {
   return identity === '' ? user : `${user}\n${identity}`
 }

@@ -4,7 +4,7 @@
  * counts its own objects.
  */
 import type { MessageUsage } from '../../base/message-usage.ts'
-import { type Subtotal, Tally } from '../../base/tally.ts'
+import { type Subtotal, UserTally } from '../../base/tally.ts'
 
 /** The cache of `MessageUsage` objects is cleared when it reaches this size. */
 const USAGES_CACHED_MAX = 2 ** 14
@@ -28,21 +28,21 @@ export class StreamUsage {
 
 export class Usage {
   // The following counters are keyed by the quota owner of each message or value.
-  readonly diskBytes = new Tally()
-  readonly queuedMessages = new Tally()
-  readonly delayedMessages = new Tally()
-  readonly redisKeys = new Tally()
-  readonly redisBytes = new Tally()
+  readonly diskBytes = new UserTally()
+  readonly queuedMessages = new UserTally()
+  readonly delayedMessages = new UserTally()
+  readonly redisKeys = new UserTally()
+  readonly redisBytes = new UserTally()
   // The following counters are keyed by the creator of each stream.
-  readonly keys = new Tally()
-  readonly storeBytes = new Tally()
-  readonly partitions = new Tally()
-  readonly streamBindings = new Tally()
+  readonly keys = new UserTally()
+  readonly storeBytes = new UserTally()
+  readonly partitions = new UserTally()
+  readonly streamBindings = new UserTally()
   /** The bindings of queues to topics, by the creator of each queue. `Exchanges` counts the other bindings. */
-  readonly topicBindings = new Tally()
+  readonly topicBindings = new UserTally()
   // The following counters are keyed by the user of each session.
-  readonly consumers = new Tally()
-  readonly responders = new Tally()
+  readonly consumers = new UserTally()
+  readonly responders = new UserTally()
   /** The cluster-wide usage that counts toward the limits `storeKeys` and `storeBytes`. */
   readonly cluster = { keys: 0, storeBytes: 0 }
   /**

@@ -54,3 +54,8 @@ it('A script that only replicas run has its use recorded before it could be evic
   const { run, read } = connect(world.open())
   expect([read, run, read].map((send) => send('EVALSHA_RO 0 0'))).toEqual([{ needsLog: true }, [7], [7]])
 })
+
+it('The principals of one user share its room', () => {
+  const { login } = withScripts(1_500, '', 'ann sub=a')
+  expect(login('ann').run('SCRIPT LOAD return(1)')).toEqual(full)
+})
