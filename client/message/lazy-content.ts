@@ -7,6 +7,7 @@ import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { decodeTyped } from '../../wire/message/content-type.ts'
 import { decodeBody, decodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
+import { Tag } from '../../wire/values/tokens.ts'
 import { type StandardSchema, type ValidationResult, validateBody } from './schema.ts'
 
 const nothing = new Uint8Array(0)
@@ -93,6 +94,11 @@ export abstract class LazyContent {
     } catch {
       return false
     }
+  }
+
+  /** Whether the publisher has sent null, as opposed to bytes that their content type decodes to null. */
+  protected get isSentAsNull(): boolean {
+    return this.#read().body[0] === Tag.nil
   }
 
   /** The decoding or validation error of the message, if any. Reading this decodes the whole message. */

@@ -78,7 +78,8 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
   }
 
   get kafka(): KafkaFields | undefined {
-    return this.areHeadersReadable ? kafkaFieldsOf(this.adapterProperty('kafka'), this.#row.wallMs) : undefined
+    const fields = this.areHeadersReadable ? kafkaFieldsOf(this.adapterProperty('kafka'), this.#row.wallMs) : undefined
+    return fields && this.isSentAsNull ? { ...fields, isTombstone: true } : fields
   }
 
   get timestamp(): Date {

@@ -1,6 +1,6 @@
 /** Formats the body and the headers of a message as text. */
 
-import type { StoredMessage } from '../../client/browser.ts'
+import type { StoredMessage, StreamMessage } from '../../client/browser.ts'
 import { mayLoseDigits } from '../../wire/values/json-digits.ts'
 import { counted } from '../format.ts'
 
@@ -10,7 +10,7 @@ const BYTES_SHOWN = 256
 /** A row of a list shows this much of a body. */
 const PREVIEW_CHARS = 200
 
-type Content = Pick<StoredMessage, 'body' | 'raw' | 'contentType'>
+type Content = Pick<StoredMessage, 'body' | 'raw' | 'contentType'> & Pick<StreamMessage, 'kafka'>
 
 export function bodyText(message: Content): string {
   const text = textOf(message, 2)
@@ -41,6 +41,7 @@ export function decodingError(message: Content): Error | undefined {
 export function textOf(message: Content, indent: number): string {
   const unreadable = decodingError(message)
   if (unreadable !== undefined) return unreadable.message
+  if (message.kafka?.isTombstone) return '(tombstone)'
   try {
     // `JSON.parse` rounds long numbers, such as 64-bit ids. Such a body is shown as it was sent.
     const sent = message.contentType?.includes('json') ? bytesText(message.raw) : ''

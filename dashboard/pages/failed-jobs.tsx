@@ -31,10 +31,10 @@ export function FailedJobs({ route }: PageProps) {
       <Failure error={error} />
       {value?.total === 0 && <Nothing>There are no failed jobs.</Nothing>}
       <Table columns={columns}>
-        {value?.jobs.map(({ key, name, reason, attempts, failedMs }) => (
+        {value?.jobs.map(({ key, id, name, reason, attempts, failedMs }) => (
           <tr key={key}>
             <td class="name">
-              <a href={linkTo('redis', key)}>{key.slice(queue.length + 1)}</a>
+              <a href={linkTo('redis', key)}>{id}</a>
             </td>
             <td class="name minor">{name}</td>
             <td class="name bad">{reason}</td>

@@ -2,7 +2,7 @@
 
 import type { RedisElement, RedisKeyContent } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
-import { isJob, timeOfJobField, tracesOfJobField } from '../../wire/frameworks/bullmq.ts'
+import { attemptsOf, isJob, timeOfJobField, tracesOfJobField } from '../../wire/frameworks/bullmq.ts'
 import { bytes, count, duration, moment } from '../format.ts'
 import { TaskOr, useTask } from '../messages/task.tsx'
 import type { PageProps } from '../page.ts'
@@ -75,7 +75,7 @@ function Content({ content: { name, type = 'string', form, elements } }: { reado
   const label = labels[type]
   const textOf =
     type === 'hash' && isJob(elements.map((element) => element.label))
-      ? jobFieldText
+      ? (element: RedisElement) => jobFieldText(element, elements)
       : ({ value }: RedisElement) => value
   return (
     <div class="elements">
@@ -88,10 +88,11 @@ function Content({ content: { name, type = 'string', form, elements } }: { reado
   )
 }
 
-function jobFieldText({ label, value }: RedisElement): string {
+function jobFieldText({ label, value }: RedisElement, job: readonly RedisElement[]): string {
+  const attempts = attemptsOf((field) => job.find((each) => each.label === field)?.value)
   const ms = timeOfJobField(label, value)
   return ms === undefined
-    ? (tracesOfJobField(label, value)?.join('\n\n') ?? value)
+    ? (tracesOfJobField(label, value, attempts)?.join('\n\n') ?? value)
     : `${moment(new Date(ms))} (${value})`
 }
 

@@ -44,7 +44,7 @@ export function RecordBrowser({ route, stream }: BrowserProps) {
             {tab === 'live' && <PartitionField route={route} stream={stream} />}
             <TextField label="Exact key" name="key" value={params.get('key') ?? ''} />
             <TextField label="Text in a key, header or body" name="search" value={params.get('search') ?? ''} />
-            {tab === 'search' && <TimeField label="Since" name="since" route={route} />}
+            {tab === 'search' && <TimeField label="Published since" name="since" route={route} />}
           </Form>
           {tab === 'live' ? (
             <LiveTail route={route} partition={partition} />

@@ -25,14 +25,15 @@ export async function readPage(
   params: URLSearchParams,
   signal: AbortSignal,
 ): Promise<RecordPage> {
-  const records = await Records.open(client, stream, signal, timeIn(params, 'time')?.getTime())
+  const timeMs = timeIn(params, 'time')?.getTime()
+  const records = await Records.open(client, stream, signal, timeMs)
   const offsetsIn = (name: string): number[] | undefined => {
     const text = params.get(name)
     if (text === null) return undefined
     if (!/^\d+(\.\d+)*$/.test(text)) throw new Error(`'${text}' is not a list of offsets.`)
     return [...new Array<number>(only ?? 0).fill(0), ...text.split('.').map(Number)]
   }
-  const from = records.info.offsetsAtTime ?? offsetsIn('from')
+  const from = timeMs === undefined ? offsetsIn('from') : await records.offsetsAt(timeMs, only)
   const entryId = params.get('entry')
   const before =
     entryId === null

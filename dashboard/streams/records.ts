@@ -26,14 +26,14 @@ export class Records {
   readonly #raw: RawClient
   readonly #signal: AbortSignal
 
-  /** Queries the stream's current offsets. With `timeMs`, `info` also has the offsets at that time. */
+  /** Queries the stream's current offsets. With `timeMs`, `offsetsAt` skips what the node's index rules out. */
   static async open(client: Client, name: string, signal: AbortSignal, timeMs?: number): Promise<Records> {
     const raw = RawClient.of(client)
     const info = await raw.query('stream', {
       name,
       consistent: true,
       countWaitMs: 0,
-      ...(timeMs !== undefined && { timeMs }),
+      ...(timeMs !== undefined && { timeMs, byTimestamp: true }),
     })
     return new Records(raw, info as StreamInfo, signal)
   }
@@ -51,6 +51,21 @@ export class Records {
     return this.firsts.map((first, partition) =>
       Math.min(Math.max(first, offsets[partition] ?? 0), this.ends[partition]!),
     )
+  }
+
+  /**
+   * Finds the first record at or after the time in each partition, or in `only` one, as Kafka's ListOffsets does. A
+   * record of Kafka has its own timestamp. Pass the time that `open` got.
+   */
+  offsetsAt(timeMs: number, only?: number): Promise<number[]> {
+    const find = async (start: number, partition: number): Promise<number> => {
+      if (partition !== (only ?? partition)) return start
+      const end = this.ends[partition]!
+      for await (const message of this.#forwards(partition, start, end, 1))
+        if ((message.kafka ?? message).timestamp.getTime() >= timeMs) return message.offset
+      return end
+    }
+    return Promise.all(this.clamp(this.info.offsetsAtTime ?? []).map(find))
   }
 
   /** Yields the records from `starts` up to `ends` (exclusive), of all partitions or of `only` one. */

@@ -12,7 +12,7 @@ import { TaskOr } from '../messages/task.tsx'
 import { Detail } from '../parts/details.tsx'
 import { type Column, PageLink, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { ONCE, usePoll } from '../poll.ts'
+import { ONCE, SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Params, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { headersOf, keyTexts } from './record-fields.ts'
@@ -81,7 +81,7 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
   return (
     <Table columns={[{ label: showsPartitions ? 'Partition:offset' : 'Offset' }, ...columns]}>
       {messages.map((message) => {
-        const { partition, offset, key, timestamp } = message
+        const { partition, offset, key, timestamp, kafka } = message
         const redisId = partition === 0 ? redisIds?.get(offset) : undefined
         return (
           <tr key={`${partition} ${offset}`}>
@@ -112,6 +112,11 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
               <time dateTime={timestamp.toISOString()} title={moment(timestamp)}>
                 {localTime(timestamp).replace('T', ' ')}
               </time>
+              {kafka && Math.abs(kafka.timestamp.getTime() - timestamp.getTime()) >= SECOND && (
+                <div class="quiet" title="The record's own timestamp, which Jump to time uses">
+                  Kafka: {localTime(kafka.timestamp).replace('T', ' ')}
+                </div>
+              )}
             </td>
           </tr>
         )

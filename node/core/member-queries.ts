@@ -8,6 +8,7 @@ import type { NodeResources, SocketDetails } from '../../wire/model/management/m
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { MemberRequests } from '../../wire/model/management/services.ts'
 import { describeIdentity } from '../auth/identity.ts'
+import { systemClock } from '../base/clock.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { FetchClient } from '../checkpointing/fetch-client.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
@@ -203,7 +204,7 @@ export class MemberQueries implements Members {
       ...(throttle.isThrottled && { isThrottled: true }),
       ...(sockets !== undefined && { sockets }),
       ...(amqp && { amqp }),
-      ageMs,
+      ageMs: socket.openedMs === undefined ? ageMs : Math.floor(systemClock.now() - socket.openedMs),
     }
   }
 

@@ -15,7 +15,7 @@ type Defer = Clock['defer']
 /**
  * The network client that an adapter serves, such as an AMQP consumer. The adapter forwards the node's messages to it.
  */
-export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy'> {
+export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy' | 'openedMs'> {
   /** The name of the adapter through which the remote client is connected, such as `amqp`. */
   readonly protocol?: string
   readonly address: string | undefined
@@ -113,6 +113,10 @@ export class InProcessSocket implements FrameSocket {
 
   get port(): number | undefined {
     return this.#remote?.port
+  }
+
+  get openedMs(): number | undefined {
+    return this.#remote?.openedMs
   }
 
   get sharedBy(): FrameSocket['sharedBy'] {

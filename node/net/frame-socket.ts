@@ -45,6 +45,8 @@ export interface FrameSocket {
   readonly amqp?: SocketDetails['amqp']
   /** The name that an adapter's client has given itself, which may change after its login. */
   readonly clientName?: string | undefined
+  /** When an adapter's client connected, by `systemClock`, if that may be long before its login. */
+  readonly openedMs?: number | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
   /** True if `watch` has terminated the socket. The other end may be dead, or only blocked. */

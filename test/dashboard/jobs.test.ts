@@ -4,7 +4,8 @@ import { bullmqAt } from '../adapters/redis/bullmq.ts'
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { go, sees } from './actions.ts'
+import { eventually } from '../support/eventually.ts'
+import { go, sees, visit } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 const HTML = '<img src=x onerror=alert(1)>'
@@ -66,4 +67,27 @@ it("A problem leads to BullMQ's failed job, tasks show their arguments, and user
   await click('retry')
   await sees(page.locator('.elements'), `Sidekiq Invoice("${HTML}")`)
   expect(await page.locator('main img').count()).toBe(0)
+})
+
+it("A failed job has BullMQ's id, and the trace of its last attempt first", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const bullmq = bullmqAt(mesh)
+  const queue = bullmq.queue('mail')
+  await queue.add('send', {}, { jobId: 'Müller order#7 %20', attempts: 3 })
+  await queue.add('send', {}, { jobId: 'limited', attempts: 3, stackTraceLimit: 2 })
+  bullmq.worker('mail', ({ attemptsMade }) => Promise.reject(new Error(`try ${attemptsMade + 1}`)))
+  await eventually(async () => (await queue.getFailedCount()) === 2)
+  const page = await openDashboard(mesh.url('n1'))
+  for (const [name, traces] of [
+    ['Müller order#7 %20', [3, 2, 1].map((n) => `Attempt ${n}: Error: try ${n}`)],
+    ['limited', ['Trace 2 of 2: Error: try 3', 'Trace 1 of 2: Error: try 2']],
+  ] as const) {
+    await visit(page, 'failed-jobs/bull%3Amail')
+    await page.getByRole('link', { name, exact: true }).click()
+    const text = await page
+      .getByRole('row', { name: /^stacktrace/ })
+      .locator('pre')
+      .innerText()
+    expect(text.match(/^\S.*/gm)).toEqual(traces)
+  }
 })

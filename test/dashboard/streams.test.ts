@@ -97,7 +97,7 @@ it('A search finds keys, headers and bodies in all partitions, and continues aft
   await enter('Text in a key', 'hay')
   await page.getByRole('link', { name: 'Continue' }).click()
   await sees(page, 'Found 10 in')
-  await enter('Since', '2999-01-01T00:00')
+  await enter('Published since', '2999-01-01T00:00')
   await sees(page, 'Found 0 in 0 messages. The search has reached the end.')
 })
 

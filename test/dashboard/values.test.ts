@@ -1,9 +1,11 @@
 /** Tests that pages show what the clients of each protocol see, and that they round no setting. */
 
+import type { Message } from 'kafkajs'
 import { expect, it } from 'vitest'
 import { RawClient } from '../../client/raw/index.ts'
 import { connected, KAFKA, kafkaJsOf } from '../adapters/kafka/cluster.ts'
 import { REDIS_PORT, redisAt } from '../adapters/redis/cluster.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { go, sees, visit } from './actions.ts'
@@ -126,4 +128,79 @@ it("A key's page forgets its value when the user may no longer read it", async (
   await admin.setUser('ann', { denied: { read: ['salary'] } })
   await page.getByRole('alert').waitFor()
   expect(await page.getByText('confidential').count()).toBe(0)
+})
+
+async function withTopic(topic: string, numPartitions = 1) {
+  const started = await start(KAFKA)
+  const kafka = kafkaJsOf(started.mesh)
+  await (await connected(kafka.admin())).createTopics({ topics: [{ topic, numPartitions }] })
+  const producer = await connected(kafka.producer())
+  return { ...started, send: (messages: Message[]) => producer.send({ topic, messages }) }
+}
+
+it('A search finds text that JSON has escaped', async () => {
+  const { page, send } = await withTopic('events')
+  const python = String.raw`{"city": "M\u00dcNCHEN", "mood": "\ud83d\ude00"}`
+  await send([
+    { value: python },
+    { value: JSON.stringify({ envelope: python }) },
+    { value: String.raw`{"url":"https:\/\/a.example\/x","file":"C:\\temp\\new"}` },
+    { value: '{"city":"München"}', headers: { 'content-type': 'application/json' } },
+    { value: String.raw`{"id":12345678901234567890,"land":"\u4e2d"}`, headers: { 'content-type': 'application/json' } },
+    { value: String.raw`\u12 \x`, headers: { trace: String.raw`"\u4e2d"` } },
+  ])
+  for (const [search, found] of [
+    ['münchen', 3],
+    ['😀', 2],
+    ['"city":"München"', 3],
+    ['https://a.example/x', 1],
+    [String.raw`M\u00fcnchen`, 3],
+    ['C:\\temp\\', 1],
+    ['中', 2],
+    ['Köln', 0],
+  ] as const) {
+    await visit(page, `streams/events?${new URLSearchParams({ search })}`)
+    await sees(page, `Found ${found} in 6 messages. The search has reached the end.`)
+  }
+})
+
+it("A jump to a time uses Kafka's timestamps, in each partition", async () => {
+  const { page, send } = await withTopic('backfill', 2)
+  const record = (partition: number, minute: number) => ({
+    partition,
+    value: `${partition} at ${minute}`,
+    timestamp: `${Date.UTC(2020, 0, 1, 0, minute)}`,
+  })
+  await send(Array.from({ length: 100 }, (_, minute) => record(0, minute)))
+  await send([100, 101, 102, 5].map((minute) => record(0, minute)))
+  await send([1, 2].map((minute) => record(1, minute)))
+  await visit(page, 'streams/backfill?time=2020-01-01T01:41:00Z')
+  await sees(page, 'Kafka: 2020-01-01 01:41:00.000')
+  expect(await page.locator('summary code').allInnerTexts()).toEqual(['0 at 5', '0 at 102', '0 at 101'])
+  await visit(page, 'streams/backfill?partition=1&time=2020-01-01T00:02:00Z')
+  await sees(page, '1 at 2')
+  expect(await page.locator('summary code').allInnerTexts()).toEqual(['1 at 2'])
+})
+
+it("Kafka's tombstones differ from the text null, also in the SDK and the CLI", async () => {
+  const { mesh, client, page, send } = await withTopic('users')
+  const headers = { 'content-type': 'application/json' }
+  await send([null, 'null', ''].flatMap((value) => [{ value }, { value, headers }]))
+  const marks = []
+  for await (const { kafka } of client.stream('users').read({ from: 'first', follow: false }))
+    marks.push(kafka?.isTombstone)
+  expect(marks).toEqual([true, true, undefined, undefined, undefined, undefined])
+  await visit(page, 'streams/users')
+  await page.locator('summary').last().click()
+  await sees(page.locator('details pre'), '(tombstone)')
+  expect((await page.locator('summary code').allInnerTexts()).slice(2)).toEqual([
+    'null',
+    'null',
+    '(tombstone)',
+    '(tombstone)',
+  ])
+  const { stdout } = await runCli(['stream', 'read', 'users', '--from', 'first'], {
+    environment: { MESHMQ_SERVERS: mesh.url('n1') },
+  })
+  expect(stdout).toContain('0:1 users (tombstone)\n0:2 users null\n')
 })

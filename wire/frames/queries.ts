@@ -267,6 +267,11 @@ export interface StreamFields {
   readonly countWaitMs?: number
   /** A wall-clock time. The answer then has each partition's first offset that was stored at or after that time. */
   readonly timeMs?: number
+  /**
+   * Compares `timeMs` with the timestamps of Kafka's records, and with the storage times of other messages. Each offset
+   * is then a lower bound: no earlier message has that timestamp or a later one.
+   */
+  readonly byTimestamp?: boolean
   /** The number of recent Raft terms to include in the answer. */
   readonly terms?: number
   /**

@@ -3,6 +3,7 @@
  * jobs. All keys of a queue begin with its prefix and its name, such as `bull:emails`.
  */
 import type { BullmqCounts, BullmqFailedJobs, BullmqFailure, BullmqQueue } from '../model/management/bullmq.ts'
+import { decodeName } from '../model/name-escape.ts'
 import { truncate } from '../values/truncate.ts'
 
 /** Reads keys by their names in the cluster. A key that is missing or has another type counts as empty. */
@@ -92,12 +93,12 @@ export function failedJobsOf(
     .highestKeysOf(failed, max, `${queue}:`, offset)
     .filter(mayRead)
     .map((key) => {
-      // Before version 5, BullMQ calls the field `atm` `attemptsMade`.
-      const attempts = Number(keys.fieldOf(key, 'atm') ?? keys.fieldOf(key, 'attemptsMade'))
+      const attempts = attemptsOf((field) => keys.fieldOf(key, field))
       const failedMs = timeOfJobField('finishedOn', keys.fieldOf(key, 'finishedOn'))
       const name = truncate(keys.fieldOf(key, 'name') ?? '', REASON_CHARS_MAX)
       return {
         key,
+        id: decodeName(key.slice(queue.length + 1)),
         name,
         reason: reasonOf(keys, key),
         ...(attempts >= 0 && { attempts }),
@@ -105,6 +106,11 @@ export function failedJobsOf(
       }
     })
   return { total: keys.lengthOf(failed), jobs }
+}
+
+/** How many attempts a job has ended, or NaN. Before version 5, BullMQ calls the field `atm` `attemptsMade`. */
+export function attemptsOf(fieldOf: (field: string) => string | undefined): number {
+  return Number(fieldOf('atm') ?? fieldOf('attemptsMade'))
 }
 
 function reasonOf(keys: KeyReader, job: string): string {
@@ -122,10 +128,16 @@ export function timeOfJobField(field: string | undefined, value = ''): number | 
   return isTime && /^\d{1,15}$/.test(value) ? Number(value) : undefined
 }
 
-/** The stack traces of a job's attempts, if this is the field that holds them. */
-export function tracesOfJobField(field: string | undefined, value: string): string[] | undefined {
+/**
+ * The stack traces of a job, the newest first, if this is the field that holds them. BullMQ stores no attempt with a
+ * trace and may keep only some traces, so the attempts are named only if each has one.
+ */
+export function tracesOfJobField(field: string | undefined, value: string, attempts: number): string[] | undefined {
+  if (field !== 'stacktrace') return undefined
   try {
-    return field === 'stacktrace' ? (JSON.parse(value) as unknown[]).map(String) : undefined
+    const traces = JSON.parse(value) as unknown[]
+    const titleOf = (n: number) => (traces.length === attempts ? `Attempt ${n}` : `Trace ${n} of ${traces.length}`)
+    return traces.map((trace, i) => `${titleOf(i + 1)}: ${trace}`).reverse()
   } catch {
     return undefined
   }

@@ -17,6 +17,8 @@ export interface KafkaFields {
   readonly key?: Uint8Array
   /** All headers in their order, also those whose name repeats. */
   readonly headers: readonly (readonly [name: string, value: Uint8Array | null])[]
+  /** True if the record's value is null. A value that is the JSON text `null` may give a null `body` too. */
+  readonly isTombstone?: boolean
 }
 
 /** Undefined if the property is malformed, since any client can publish one. */

@@ -136,12 +136,7 @@ export class RedisConnection implements Connection {
     this.details = new ClientDetails(socket)
     this.#address = socket.remoteAddress
     this.peer = `${socket.remoteAddress}:${socket.remotePort}`
-    this.login = new ConnectionLogin(
-      host,
-      socket,
-      () => this.#close(),
-      () => this.name,
-    )
+    this.login = new ConnectionLogin(host, socket, () => this.#close(), this)
     this.subscriptions = new Subscriptions(services, {
       may: (channel) => this.login.raw !== undefined && host.may(this.login.raw.session, 'subscribe', channel),
       maySee: (name) => this.login.raw !== undefined && host.may(this.login.raw.session, 'see', name),

@@ -18,6 +18,7 @@ import { errorOf, noLogin } from '../../redis-keyspace/base/errors.ts'
 import { ErrorReply } from '../../redis-keyspace/base/replies.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { type FormerLogin, isRenewable, type Login, textOf } from '../shared/login.ts'
+import type { ClientDetails } from './client-details.ts'
 
 /** Converts the error `Unauthorized` to a reply. */
 type Rejection = (error: MeshError) => ErrorReply
@@ -40,6 +41,12 @@ export const HTTP_WORDS = new Set(['POST', 'HOST:'])
 /** The default of Redis's `tcp-keepalive`. */
 export const KEEP_ALIVE_MS = 300_000
 
+/** What the list of connections shows of a client. */
+interface ListedClient {
+  readonly name: Buffer | undefined
+  readonly details: Pick<ClientDetails, 'openedMs'>
+}
+
 export class ConnectionLogin {
   /** Applies the quotas on rates of the current login. */
   throttle: Throttle | undefined
@@ -56,7 +63,8 @@ export class ConnectionLogin {
   #hasCertificate: boolean
   #certificateLogin: Promise<unknown> | undefined
   #credentialsId = ''
-  readonly #name: () => Buffer | undefined
+  /** Absent for a client of Sentinel, whose connection must outlast a time without a leader. */
+  readonly #listed: ListedClient | undefined
   /** Settles when the most recent attempt to log in has ended. */
   #attempt: Promise<unknown> | undefined
   #cancelTimer = () => {}
@@ -66,8 +74,8 @@ export class ConnectionLogin {
    * has no leader or the user was changed. It is also called if the node cannot check a login, since the client's next
    * commands would get NOAUTH, which no client retries.
    */
-  constructor(host: AdapterHost, socket: Socket, onLost: () => void, name: () => Buffer | undefined = () => undefined) {
-    this.#name = name
+  constructor(host: AdapterHost, socket: Socket, onLost: () => void, listed?: ListedClient) {
+    this.#listed = listed
     this.#host = host
     this.#socket = socket
     this.#isLoopback = isLoopbackHost(socket.remoteAddress ?? '')
@@ -76,7 +84,7 @@ export class ConnectionLogin {
     this.#startTimer()
   }
 
-  /** Undefined until the client authenticates, or sends a command that needs the cluster. */
+  /** Undefined until the client authenticates, sends a command that needs the cluster, or `appear` logs it in. */
   get raw(): RawClient | undefined {
     return this.#raw
   }
@@ -130,7 +138,23 @@ export class ConnectionLogin {
   }
 
   async anonymously(name: string): Promise<RawClient> {
-    return this.#raw ?? (await this.#connect(ANONYMOUS, name, () => noLogin))
+    if (this.#raw !== undefined) return this.#raw
+    // `appear` may have begun to log in.
+    const attempt = Promise.resolve(this.#attempt).then(
+      () => this.#raw ?? this.#connect(ANONYMOUS, name, () => noLogin),
+    )
+    this.#attempt = attempt.catch(() => {})
+    return attempt
+  }
+
+  /**
+   * Opens a session for a client that needs no login, since the list of connections has only clients with one. That is
+   * not done for each new socket, because health checks would then write to the log.
+   */
+  appear(): void {
+    if (this.#listed === undefined || this.#raw !== undefined || !this.#isOpen) return
+    if (this.#host.cluster.isReady) this.anonymously(this.#listed.name?.toString() ?? '').catch(() => {})
+    else this.#startTimer()
   }
 
   /**
@@ -171,6 +195,7 @@ export class ConnectionLogin {
     this.#cancelTimer()
     this.#cancelTimer = systemClock.setTimer(this.#host.config.handshakeTimeoutMs, async () => {
       if (this.mayUseCertificate) void this.withCertificate('')
+      this.appear()
       await this.#attempt
       if (this.isNeeded) this.#onLost()
     })
@@ -230,7 +255,8 @@ export class ConnectionLogin {
       // The adapter limits output itself: it runs no further request until the client has read its replies.
       client = await this.#host.logIn(this.#socket, login, listedName(name), {
         limitsOutput: true,
-        clientName: () => listedName(this.#name()?.toString() ?? ''),
+        clientName: () => listedName(this.#listed?.name?.toString() ?? ''),
+        openedMs: this.#listed?.details.openedMs,
       })
       user = this.#host.loginOf(RawClient.of(client).session)
     } catch (error) {

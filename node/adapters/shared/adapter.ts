@@ -106,6 +106,8 @@ export interface LoginOptions {
   readonly describeAmqp?: () => SocketDetails['amqp']
   /** The client's present name for that list, if the client can change it. */
   readonly clientName?: () => string | undefined
+  /** When the client connected, by `systemClock`, if that may be long before its login. */
+  readonly openedMs?: number | undefined
 }
 
 export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {

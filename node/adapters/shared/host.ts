@@ -115,10 +115,10 @@ async function connectWithLogin(
   socket: Socket,
   login: Login | ScramLogin | FormerLogin,
   name: string,
-  { limitsOutput = false, describeAmqp, clientName }: LoginOptions = {},
+  { limitsOutput = false, describeAmqp, clientName, openedMs }: LoginOptions = {},
 ): Promise<Client> {
   const remote = limitsOutput ? { ...unbuffered(socket.remoteAddress), port: socket.remotePort } : remoteOf(socket)
-  Object.assign(remote, { describeAmqp, clientName })
+  Object.assign(remote, { describeAmqp, clientName, openedMs })
   // Wait before checking the login, because a node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
   if ('password' in login) {

@@ -89,9 +89,8 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
   }
   if (message.deleted) return printLine(`${partition}:${offset} (the key ${key} is deleted)`)
   const details = describeDetails(headers, { id, key, correlationId })
-  return printLine(
-    `${partition}:${offset} ${topic} ${textIn(body) ?? describeBody(body)}${taskLine(message)}${details}`,
-  )
+  const text = message.kafka?.isTombstone ? '(tombstone)' : (textIn(body) ?? describeBody(body))
+  return printLine(`${partition}:${offset} ${topic} ${text}${taskLine(message)}${details}`)
 }
 
 /** Like the other details, the task is shown only on a terminal, so that a pipe keeps one line for each message. */

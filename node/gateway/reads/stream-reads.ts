@@ -68,22 +68,31 @@ export class StreamReads {
     this.#values = new StoreValues(options.bodies)
   }
 
-  /** Returns the stream's info. With `wallMs` it includes each partition's first offset at or after that time. */
-  async infoAt(name: string, wallMs?: number): Promise<StreamInfo> {
+  /**
+   * Returns the stream's info. With `wallMs` it includes each partition's first offset at or after that time.
+   * `StreamFields` describes `byTimestamp`.
+   */
+  async infoAt(name: string, wallMs?: number, byTimestamp = false): Promise<StreamInfo> {
     const info = this.#machine.streams.info(name)
     if (info === undefined) throw noSuchStreamError(this.#machine, name)
     if (wallMs === undefined) return info
     const offsets: number[] = []
-    const [all, segments] = [this.#machine.streams.findTime(name, wallMs)!, this.#options.segments]
-    const search = (found: (typeof all)[number]) =>
-      typeof found === 'number' ? found : segments().offsetAtTime(found, wallMs)
+    const all = byTimestamp
+      ? info.partitions.map((_, partition) => () => this.#reader.findTimestamp(name, partition, wallMs))
+      : this.#machine.streams
+          .findTime(name, wallMs)!
+          .map((found) =>
+            typeof found === 'number' ? found : () => this.#options.segments().offsetAtTime(found, wallMs),
+          )
+    const search = (each: (typeof all)[number]) => (typeof each === 'number' ? each : each())
     while (offsets.length < all.length) {
       const some = all.slice(offsets.length, offsets.length + (info.offloadedBytes ? SEARCHES_MAX : 1))
       offsets.push(...(some.every((each) => typeof each === 'number') ? some : await Promise.all(some.map(search))))
     }
     // The stream may have changed during the search by time. Search again if it was replaced or got more partitions.
     const now = this.#machine.streams.info(name)
-    if (now?.identity !== info.identity || now.partitions.length !== offsets.length) return this.infoAt(name, wallMs)
+    if (now?.identity !== info.identity || now.partitions.length !== offsets.length)
+      return this.infoAt(name, wallMs, byTimestamp)
     return { ...now, offsetsAtTime: offsets.map((offset, number) => Math.max(offset, now.partitions[number]!.first)) }
   }
 

@@ -60,6 +60,8 @@ export interface BullmqFailedJobs {
   readonly jobs: readonly {
     /** The name of the job's Redis key. */
     readonly key: string
+    /** The id that BullMQ's `getJob` takes. */
+    readonly id: string
     readonly name: string
     readonly reason: string
     /** Absent if the job's key lacks the field. */

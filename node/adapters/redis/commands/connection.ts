@@ -38,8 +38,13 @@ async function hello(connection: Connection, args: Args): Promise<Reply> {
   else if (connection.login.mayUseCertificate) await connection.login.withCertificate(`${name ?? ''}`)
   if (connection.login.isNeeded) throw new ErrorReply('NOAUTH HELLO must be called with AUTH, or after a login')
   connection.version = version
-  connection.name = name
+  rename(connection, name)
   return helloReply(version, connection.id, { mode: 'standalone', role: 'master' })
+}
+
+function rename(connection: Connection, name: Buffer | undefined): void {
+  connection.name = name
+  if (name !== undefined) connection.login.appear()
 }
 
 /** Validates a client's name. Returns a copy of it, or undefined for the empty name. */
@@ -85,7 +90,7 @@ const client = subcommands<Connection, Reply | Promise<Reply>>({
   SETNAME: [
     3,
     (connection, args) => {
-      connection.name = checkedName(args[2]!, 'Client names')
+      rename(connection, checkedName(args[2]!, 'Client names'))
       return OK
     },
   ],

@@ -27,6 +27,7 @@ export const streamQueries = {
     parse: {
       countWaitMs: duration,
       timeMs: (value) => (typeof value === 'number' ? value : undefined),
+      byTimestamp: (value) => (value === true ? value : undefined),
       terms: count,
       deletedFrom: (value) => (Array.isArray(value) ? value.slice(0, 2).filter(isCount) : undefined),
     },
@@ -36,9 +37,9 @@ export const streamQueries = {
     audit: 'none',
     isSerial: ({ timeMs }) => timeMs !== undefined,
     answer(query, context) {
-      const { name, timeMs } = query
+      const { name, timeMs, byTimestamp } = query
       if (timeMs !== undefined)
-        return context.streams.infoAt(name, timeMs).then((info) => withTerms(info, query, context))
+        return context.streams.infoAt(name, timeMs, byTimestamp).then((info) => withTerms(info, query, context))
       const info = context.machine.streams.info(name)
       if (info === undefined) throw noSuchStreamError(context.machine, name)
       return withKeyCounts([info], query, context, ([counted]) => withTerms(counted!, query, context))
