@@ -344,9 +344,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/apply/publish.js',
-        find: 'const routed = appendRoute(state, session, topicRoute, topic, attributes);',
+        find: 'const appended = appendRoute(state, session, topicRoute, topic, attributes);',
         replace:
-          'const routed = { ...topicRoute, queues: topicRoute.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0) };',
+          'const appended = { ...topicRoute, queues: topicRoute.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0) };',
       },
     ],
     finder: { workload: 'fanout', nemesis: 'none', seconds: 8, seed: 1 },
