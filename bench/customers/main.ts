@@ -18,10 +18,13 @@ const IN_FLIGHT = 100
 /** Nodes send their heartbeats at this interval, so each run includes one round of them. */
 const RUN_MS = 5_000
 
+const FIGURES = ['memory', 'cpu', 'idle', 'return']
+
 const text = (byDefault: string) => ({ type: 'string', default: byDefault }) as const
 const { values: flags } = parseArgs({
   options: {
     customers: text('10000'),
+    figures: text(FIGURES.join()),
     reps: text('3'),
     port: text('7400'),
     dir: text('data'),
@@ -33,6 +36,8 @@ const [count, reps, port] = [
   integer('reps', flags.reps),
   integer('port', flags.port),
 ]
+const figures = split(flags.figures)
+if (figures.some((name) => !FIGURES.includes(name))) throw new Error(`--figures takes some of ${FIGURES.join()}`)
 requireRealDisk(flags.dir)
 const directory = mkdtempSync(path.resolve(flags.dir, 'bench-customers-'))
 const provider = await startProvider()
@@ -47,13 +52,11 @@ const loads: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
 
 try {
   console.log(describeMachine())
-  const [few, many] = [await openShop(), await openShop(split(flags.profile))]
-  await few.addCustomers(provider, FEW)
-  await measureMemory(many)
-  await measureMessages(few, many)
-  await few.stop()
-  await measureIdle(many)
-  await measureReturn(many)
+  const many = await openShop(split(flags.profile))
+  await (figures.includes('memory') ? measureMemory(many) : many.addCustomers(provider, count))
+  if (figures.includes('cpu')) await measureMessages(many)
+  if (figures.includes('idle')) await measureIdle(many)
+  if (figures.includes('return')) await measureReturn(many)
 } finally {
   await Promise.all(shops.map((shop) => shop.stop()))
   if (flags.profile === '') rmSync(directory, { recursive: true, force: true })
@@ -76,7 +79,9 @@ async function measureMemory(shop: Shop): Promise<void> {
 }
 
 /** The clusters take turns, and the first round is a warm-up. The CPU time includes the heartbeats of idle customers. */
-async function measureMessages(few: Shop, many: Shop): Promise<void> {
+async function measureMessages(many: Shop): Promise<void> {
+  const few = await openShop()
+  await few.addCustomers(provider, FEW)
   const header = ["The nodes' CPU time for a message, µs", `${FEW} customers`, `${count} customers`, 'Ratio']
   const lines = [header, header.map(() => '---')]
   for (const [name, load] of Object.entries(loads)) {
@@ -94,6 +99,7 @@ async function measureMessages(few: Shop, many: Shop): Promise<void> {
     lines.push([name, ...runs.map((each) => formatRuns(each)), judged(ratio, CPU_RATIO_MAX)])
   }
   console.log(lines.map(tableLine).join(''))
+  await few.stop()
 }
 
 async function measureIdle(shop: Shop): Promise<void> {
