@@ -200,6 +200,14 @@ export class BodyReader {
   }
 }
 
+/** A reader decodes at most this many topics on its way to the one that it needs. Beyond that it uses `topicOffsets`. */
+const TOPICS_PASSED_MAX = 32
+/**
+ * The offsets of the topics in an entry's frames, by the frame's number. All readers share them, since one frame may
+ * have a message for each of thousands of clients, and each client has its own reader.
+ */
+const topicOffsets = new WeakMap<Entry, Map<number, Uint32Array>>()
+
 /** Reads messages out of entries. Remembers the last frame, since the next delivery is often in the same one. */
 export class MessageReader {
   #entry: Entry | undefined
@@ -272,15 +280,10 @@ export class MessageReader {
    * Builds the delivery of a message. `i` is the message's number in the frame as published, and `row` is its number in
    * the frame as stored. `decoded` is given for a record of a Kafka batch.
    */
-  #deliveryOf(
-    { at, messages }: StoredFrame,
-    row: number,
-    i: number,
-    attempt: number,
-    decoded?: DecodedMessage,
-  ): OutgoingDelivery {
+  #deliveryOf(frame: StoredFrame, row: number, i: number, attempt: number, decoded?: DecodedMessage): OutgoingDelivery {
+    const { at, messages } = frame
     const view = this.#view
-    const { topic, exchange } = deliveredDestination(messages.topic(messages.topicNumber(row)))
+    const { topic, exchange } = deliveredDestination(this.#topicOf(frame, messages.topicNumber(row)))
     return {
       session: logHeader.session(view, at),
       sequence: logHeader.sequence(view, at) + i,
@@ -292,5 +295,12 @@ export class MessageReader {
       key: decoded?.key ?? messages.keyOf(row),
       priority: messages.priorityOf(row),
     }
+  }
+
+  #topicOf({ number, messages }: StoredFrame, topic: number): string {
+    if (topic <= messages.decodedTopics + TOPICS_PASSED_MAX) return messages.topic(topic)
+    const frames = topicOffsets.get(this.#entry!) ?? new Map<number, Uint32Array>()
+    if (!frames.has(number)) topicOffsets.set(this.#entry!, frames.set(number, messages.topicOffsets()))
+    return messages.topicAt(frames.get(number)![topic]!)
   }
 }

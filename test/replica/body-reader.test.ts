@@ -62,6 +62,29 @@ describe('reading messages out of entries', () => {
       reads.mockRestore()
     }
   })
+
+  it('takes linear time if each message of a frame goes to another client, whose reader starts anew', () => {
+    const topicsOf = (name: string) => Array.from({ length: 1000 }, (_, i) => `${name}.${i}`)
+    const frameOf = (name: string) =>
+      publishFrame(
+        1,
+        1,
+        topicsOf(name).map((topic) => [topic, '']),
+      )
+    const many = entry(7, 0, [frameOf('inbox'), frameOf('notices')])
+    const reads = vi.spyOn(DataView.prototype, 'getUint16')
+    try {
+      for (const [frame, topics] of [topicsOf('inbox'), topicsOf('notices')].entries()) {
+        reads.mockClear()
+        expect(topics.map((_, i) => new MessageReader().read(many, messagePosition(frame, i), 1)!.topic)).toEqual(
+          topics,
+        )
+        expect(reads.mock.calls.length).toBeLessThan(20 * topics.length)
+      }
+    } finally {
+      reads.mockRestore()
+    }
+  })
 })
 
 describe('bodies', () => {

@@ -448,6 +448,24 @@ export class PublishFrame {
     return this.#topics[number]!
   }
 
+  /** The number of topics that `topic` has decoded so far. */
+  get decodedTopics(): number {
+    return this.#topics.length
+  }
+
+  /** The offset of each topic in the table, for `topicAt`. */
+  topicOffsets(): Uint32Array {
+    const offsets: number[] = []
+    for (let at = publishHeader.topicsAt(this.#view, this.#at); at < this.#topicColumn; at = this.#topicEnd(at))
+      offsets.push(at)
+    return Uint32Array.from(offsets)
+  }
+
+  /** Decodes one topic, without those before it. */
+  topicAt(offset: number): string {
+    return decoder.decode(this.#bytes.subarray(offset + 2, this.#topicEnd(offset)))
+  }
+
   message(i: number): Uint8Array {
     const start = i === 0 ? 0 : this.#end(i - 1)
     return this.#bytes.subarray(this.#messages + start, this.#messages + this.#end(i))
@@ -513,8 +531,12 @@ export class PublishFrame {
 
   #readTopic(): void {
     const start = this.#topicAt + 2
-    this.#topicAt = start + this.#view.getUint16(this.#topicAt, true)
+    this.#topicAt = this.#topicEnd(this.#topicAt)
     this.#topics.push(decoder.decode(this.#bytes.subarray(start, this.#topicAt)))
+  }
+
+  #topicEnd(offset: number): number {
+    return offset + 2 + this.#view.getUint16(offset, true)
   }
 }
 
