@@ -3,6 +3,9 @@
  * exponential backoff and jitter. A connection that closes right after its handshake counts as a failure: the peer does
  * not list this node, or another process has this node's id. A refused connection is reported as evidence that the
  * peer's process is down.
+ *
+ * A dial that gets no answer may be lost, or it may wait in the peer's accept queue behind thousands of clients. Each new
+ * dial would start at the end of that queue. So after a timeout, one long dial waits beside the usual ones.
  */
 import { Dialing } from './handshake.ts'
 import type { MeshOptions, PeerSocket } from './mesh-options.ts'
@@ -16,6 +19,8 @@ const CONNECTION_MS_MIN = 1000
  * A peer must be unreachable for this many milliseconds before that is logged, since members start one after the other.
  */
 const LOG_AFTER_MS = 3_000
+/** A long dial waits for this many handshake timeouts. */
+const LONG_DIAL_TIMEOUTS = 12
 
 export interface DialerHandlers {
   onConnection(connection: PeerConnection): void
@@ -34,6 +39,10 @@ export class Dialer {
   #cancelTimer: (() => void) | undefined
   /** Since when there has been no connection, monotonic milliseconds. */
   #failingSinceMs: number | undefined
+  /** Counts the connections. Each makes the dials that began before it obsolete. */
+  #epoch = 0
+  /** Set while a long dial is waiting. */
+  #longDial: AbortController | undefined
   #stopped = false
 
   constructor(options: MeshOptions, peer: string, url: string, handlers: DialerHandlers) {
@@ -49,6 +58,7 @@ export class Dialer {
 
   stop(): void {
     this.#stopped = true
+    this.#longDial?.abort()
     this.#cancelTimer?.()
   }
 
@@ -81,23 +91,36 @@ export class Dialer {
   #dial(): void {
     this.#cancelTimer = undefined
     if (this.#stopped) return
-    const { dial, handshakeTimeoutMs } = this.#options
-    let connected = false
+    const { clock, handshakeTimeoutMs } = this.#options
+    const startMs = clock.now()
+    this.#attempt(handshakeTimeoutMs, (why) => {
+      this.#logFailure(why)
+      this.#retry()
+      // A timer may fire a little early.
+      if (clock.now() - startMs > 0.9 * handshakeTimeoutMs) this.#dialLong()
+    })
+  }
+
+  #dialLong(): void {
+    if (this.#stopped || this.#longDial !== undefined) return
+    this.#longDial = new AbortController()
+    const timeoutMs = LONG_DIAL_TIMEOUTS * this.#options.handshakeTimeoutMs
+    this.#attempt(timeoutMs, () => (this.#longDial = undefined), this.#longDial.signal)
+  }
+
+  /** `onFailure` is not called if this or another dial has made a connection meanwhile. */
+  #attempt(timeoutMs: number, onFailure: (why?: string) => void, signal?: AbortSignal): void {
+    const [epoch, url] = [this.#epoch, this.#url]
+    const isObsolete = () => epoch !== this.#epoch || url !== this.#url
     let refusal: string | undefined
-    dial(this.#url, handshakeTimeoutMs, {
-      onOpen: (socket) =>
-        this.#handshake(
-          socket,
-          () => (connected = true),
-          (why) => (refusal = why),
-        ),
+    this.#options.dial(url, timeoutMs, {
+      signal,
+      onOpen: (socket) => this.#handshake(socket, isObsolete, (why) => (refusal = why)),
       onRefused: () => {
-        if (!this.#stopped) this.#handlers.onRefused()
+        if (!this.#stopped && !isObsolete()) this.#handlers.onRefused()
       },
       onClose: (why) => {
-        if (connected) return
-        this.#logFailure(refusal ?? why)
-        this.#retry()
+        if (epoch === this.#epoch) onFailure(refusal ?? why)
       },
     })
   }
@@ -111,7 +134,7 @@ export class Dialer {
     logger.warn('cannot reach a member', { peer: this.#peer, url: this.#url, why: reason })
   }
 
-  #handshake(socket: PeerSocket, onConnected: () => void, onRefusal: (why: string) => void): void {
+  #handshake(socket: PeerSocket, isObsolete: () => boolean, onRefusal: (why: string) => void): void {
     const { clock, handshakeTimeoutMs, logger, pingIntervalMs } = this.#options
     const handshake = new Dialing(this.#options, this.#peer)
     const cancelTimer = clock.setTimer(handshakeTimeoutMs, () => socket.terminate())
@@ -127,18 +150,27 @@ export class Dialer {
       abandon()
     }
     socket.receive = (challenge) => {
+      // Given an answer, the peer would replace the connection that another dial has made.
+      if (isObsolete()) return abandon()
       socket.send(handshake.answer(challenge))
       socket.receive = (reply) => {
         const peer = handshake.complete(reply)
         cancelTimer()
-        if (this.#stopped) return abandon()
-        onConnected()
+        if (this.#stopped || isObsolete()) return abandon()
+        this.#endOtherDials()
         this.#connectedAtMs = clock.now()
         this.#failingSinceMs = undefined
         socket.watch(pingIntervalMs, this.#options.excusesSilence)
         this.#handlers.onConnection(new PeerConnection(peer, socket))
       }
     }
+  }
+
+  #endOtherDials(): void {
+    this.#epoch++
+    this.#cancelTimer?.()
+    this.#longDial?.abort()
+    this.#cancelTimer = this.#longDial = undefined
   }
 
   #retry(): void {

@@ -22,6 +22,8 @@ export interface PeerSocket extends FrameSocket {
 }
 
 export interface DialHandlers {
+  /** Ends the dial, unless its socket has opened. */
+  readonly signal?: AbortSignal | undefined
   onOpen(socket: PeerSocket): void
   /** Called when the connection is refused, because no process listens at the address. `onClose` is called next. */
   onRefused(): void

@@ -83,6 +83,7 @@ function dial(
     failure ??= error
     if (isRefusal(error)) handlers.onRefused()
   })
+  handlers.signal?.addEventListener('abort', () => dialing.readyState === WebSocket.CONNECTING && dialing.terminate())
   dialing.once('upgrade', ({ socket }) => {
     if (!(socket instanceof TLSSocket) || isOfMember(socket.getPeerCertificate(true), tls)) {
       return handlers.onOpen(new PeerFrameSocket(dialing, socket, false, { clocks }))
