@@ -2,7 +2,7 @@
  * Verifies the JSON Web Tokens of the configured identity providers, by the rules of RFC 8725. The token's `iss` only
  * selects among the node's issuers: nothing in a token supplies a key or names an address to call.
  *
- * Signatures are checked in the thread pool that also writes the log, so only one is checked at a time.
+ * Signatures are checked in the thread pool that also writes the log, so only a few are checked at a time.
  */
 import type { JWTPayload } from 'jose'
 import { decodeProtectedHeader } from 'jose/decode/protected_header'
@@ -30,6 +30,13 @@ const CACHED_MAX = 256
  * that have started together also renew together.
  */
 export const TOKENS_WAITING_MAX = 2_048
+/**
+ * How many tokens are checked at a time. A check takes little CPU time, but lasts for turns of the event loop, and each
+ * turn may accept a connection. One check at a time would fall behind a storm of clients.
+ */
+const TOKENS_RUNNING_MAX = 8
+/** After this wait, newer tokens go first. The SDK tries another node if its login and session take two seconds. */
+const TOKEN_STALE_MS = 1_000
 
 /** Its message is the exact reason, which is for the log. */
 export class InvalidToken extends Error {}
@@ -52,7 +59,11 @@ export class Issuers {
       Object.entries(options).map(([name, each]) => [each.url, new IssuerKeys(name, each, ports)]),
     )
     this.#wallNow = ports.wallNow
-    this.#queue = new LoginThrottle(ports.clock, TOKENS_WAITING_MAX)
+    this.#queue = new LoginThrottle(ports.clock, {
+      waitingMax: TOKENS_WAITING_MAX,
+      runningMax: TOKENS_RUNNING_MAX,
+      staleMs: TOKEN_STALE_MS,
+    })
   }
 
   start(): void {

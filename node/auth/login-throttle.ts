@@ -43,18 +43,39 @@ interface Guesser {
   untilMs: number
 }
 
+interface QueueLimits {
+  /** How many checks of one address may be queued. */
+  readonly waitingMax: number
+  readonly runningMax: number
+  /**
+   * While the oldest check of an address has waited longer than this, its newest runs first. Otherwise, in a long queue,
+   * each check would run only after its client has given up.
+   */
+  readonly staleMs: number
+}
+
+const PASSWORD_LIMITS: QueueLimits = {
+  waitingMax: WAITING_PER_ADDRESS_MAX,
+  runningMax: 1,
+  staleMs: Number.POSITIVE_INFINITY,
+}
+
+interface QueuedWork {
+  readonly run: () => Promise<unknown>
+  readonly sinceMs: number
+}
+
 export class LoginThrottle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>
   /** The failed and queued logins of each pair of a user and an address, least recently used first. */
   readonly #guessers = new Map<string, Guesser>()
-  readonly #queues = new Map<string, (() => Promise<unknown>)[]>()
-  readonly #waitingMax: number
-  #isBusy = false
+  readonly #queues = new Map<string, QueuedWork[]>()
+  readonly #limits: QueueLimits
+  #running = 0
 
-  /** `waitingMax` is how many checks of one address may be queued. */
-  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, waitingMax = WAITING_PER_ADDRESS_MAX) {
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, limits = PASSWORD_LIMITS) {
     this.#clock = clock
-    this.#waitingMax = waitingMax
+    this.#limits = limits
   }
 
   /**
@@ -98,7 +119,7 @@ export class LoginThrottle {
   }
 
   #checkCapacity(address: string): void {
-    if ((this.#queues.get(address)?.length ?? 0) >= this.#waitingMax) throw tooMany('from this address')
+    if ((this.#queues.get(address)?.length ?? 0) >= this.#limits.waitingMax) throw tooMany('from this address')
   }
 
   #guesser(key: string): Guesser {
@@ -118,27 +139,27 @@ export class LoginThrottle {
     guesser.untilMs = this.#clock.now() + backoffMs
   }
 
-  /** Queues expensive work, such as a hash, to run one at a time. Rejects with Overloaded if the queue is full. */
+  /** Queues expensive work, such as a hash. Rejects with Overloaded if the queue is full. */
   enqueue<T>(address: string, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#checkCapacity(address)
       const queue = this.#queues.get(address) ?? []
-      queue.push(() => work().then(resolve, reject))
+      queue.push({ run: () => work().then(resolve, reject), sinceMs: this.#clock.now() })
       this.#queues.set(address, queue)
-      if (!this.#isBusy) void this.#drain()
+      if (this.#running < this.#limits.runningMax) void this.#drain()
     })
   }
 
   async #drain(): Promise<void> {
-    this.#isBusy = true
-    for (let next = this.#next(); next !== undefined; next = this.#next()) await next()
-    this.#isBusy = false
+    this.#running++
+    for (let next = this.#next(); next !== undefined; next = this.#next()) await next.run()
+    this.#running--
   }
 
   /** Takes the next queued work. Addresses are served round robin: the one that is served moves to the end. */
-  #next(): (() => Promise<unknown>) | undefined {
+  #next(): QueuedWork | undefined {
     for (const [address, queue] of this.#queues) {
-      const work = queue.shift()
+      const work = this.#clock.now() - queue[0]!.sinceMs > this.#limits.staleMs ? queue.pop() : queue.shift()
       this.#queues.delete(address)
       if (queue.length > 0) this.#queues.set(address, queue)
       return work
