@@ -171,10 +171,14 @@ describe('the keys', () => {
     const wrong = (kid: string) => verify(provider.token({}, { key: { ...key, kid } })).catch((error) => error)
     for (let i = 0; i < 50; i++) await wrong(`unknown-${i}`)
     expect(fetches()).toBe(2)
-    let refused = 0
-    const flood = Array.from({ length: 250 }, () => wrong(provider.keys[0]!.kid).then(() => refused++))
-    await issuers.verify(provider.token(), '127.0.0.2')
-    expect(refused).toBeLessThan(5)
+    // Several checks run at a time and end in any order, so the test looks at the order in which they begin.
+    const checks = vi.spyOn(crypto.subtle, 'verify')
+    onTestFinished(() => checks.mockRestore())
+    const token = provider.token({ sub: 'bob' })
+    const flood = Array.from({ length: 250 }, () => wrong(provider.keys[0]!.kid))
+    await issuers.verify(token, '127.0.0.2')
+    const isRight = checks.mock.calls.map(([, , , signed]) => token.startsWith(new TextDecoder().decode(signed)))
+    expect(isRight.slice(0, 12)).toContain(true)
     await Promise.all(flood)
   })
 
