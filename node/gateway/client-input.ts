@@ -1,7 +1,7 @@
 /**
  * Decides when a session's socket is read. Reading pauses while the router is full, and while a frame waits for the
  * quotas on its identity's rates. Only that frame and the rest of its chunk are in memory meanwhile. Large
- * frames share a budget, beyond which their connections are closed.
+ * frames share a budget, beyond which they are dropped.
  */
 import { isInvariantError } from '../../raft/index.ts'
 import { Deque } from '../../wire/collections/deque.ts'
@@ -39,6 +39,11 @@ export class ClientInput {
   readonly #budget: MemoryBudget
   /** The part of `#budget` that the waiting frame takes. */
   #budgetBytes = 0
+  /**
+   * Whether the waiting frame did not fit, and was dropped with all later ones. The connection is closed only when its
+   * turn has come, since the client sends them again as soon as it has reconnected.
+   */
+  #hasDropped = false
 
   constructor(session: InputSession, budget: MemoryBudget) {
     this.#budget = budget
@@ -48,14 +53,15 @@ export class ClientInput {
 
   /** Throws like `ClientSession.receive`. */
   receive(frame: Uint8Array): void {
+    if (this.#hasDropped) return
     if (this.#held.size === 0 && this.#admits(frame)) this.#session.receive(frame)
-    else this.#held.push(frame)
+    else if (!this.#hasDropped) this.#held.push(frame)
   }
 
   setRouterFull(isFull: boolean): void {
     this.#isRouterFull = isFull
     if (isFull) this.#session.socket.pause()
-    else if (this.#held.size === 0) this.#session.socket.resume()
+    else if (this.#held.size === 0 && !this.#hasDropped) this.#session.socket.resume()
   }
 
   /** Called after a change of users. */
@@ -93,9 +99,8 @@ export class ClientInput {
     if (throttle.admits(cost[0], () => this.#resume())) return true
     this.#cost = cost
     if (frame.length > SMALL_BYTES_MAX) {
-      if (!this.#budget.fits(frame.length))
-        throw new MeshError('Overloaded', "too many large frames wait for their users' quotas on rates")
-      this.#useBudget(frame.length)
+      if (this.#budget.fits(frame.length)) this.#useBudget(frame.length)
+      else this.#hasDropped = true
     }
     socket.pause()
     // The client's pacing cannot know what other connections of its identity send.
@@ -105,12 +110,17 @@ export class ClientInput {
 
   #resume(): void {
     const [held, { socket }] = [this.#held, this.#session]
+    if (this.#hasDropped) {
+      if (socket.open) socket.fail(new MeshError('Overloaded', 'too many large frames have waited for quotas on rates'))
+      return socket.resume()
+    }
     try {
       while (held.size > 0 && socket.open && this.#admits(held.first!)) this.#session.receive(held.shift()!)
     } catch (error) {
       if (isInvariantError(error)) throw error
       socket.fail(error)
     }
+    while (this.#hasDropped && held.size > 0) held.shift()
     this.setRouterFull(this.#isRouterFull)
   }
 }

@@ -255,17 +255,17 @@ it('fails the calls of a lasting overload unsent, instead of sending them just b
   expect([...outcomes]).toEqual(['ok', 'Overloaded not-applied'])
 })
 
-it("closes connections whose large frames exceed the node's budget for waiting ones", async () => {
-  const { clock, root, logIn, sessions, stored } = await start({ bytesPerSecond: 1_000 })
-  const send = async (count: number) => {
-    for (let i = 0; i < count; i++) flood(await logIn('ann', {}, unpaced), 1, new Uint8Array(12_000_000))
+it("drops a large frame beyond the node's budget for waiting ones, and closes its connection at its turn", async () => {
+  const { clock, root, logIn, sessions, stored } = await start({})
+  for (const round of [1, 2]) {
+    await root.admin.setUser('customer', { quotas: { bytesPerSecond: 1_000 } })
+    for (let i = 0; i < 3; i++) flood(await logIn('ann', {}, unpaced), 1, new Uint8Array(12_000_000))
     await clock.advance(100)
+    expect(sessions()).toHaveLength(2 * round + 1)
+    await root.admin.setUser('customer', { quotas: { bytesPerSecond: null } })
+    await clock.advance(100)
+    expect([sessions().length, await stored()]).toEqual([2 * round, 2 * round])
   }
-  await send(3)
-  expect(sessions()).toHaveLength(2)
-  await root.admin.closeConnection(sessions()[0]!.attachment.session)
-  await send(1)
-  expect([sessions().length, await stored()]).toEqual([2, 0])
 })
 
 it('limits the connections and the private queues of each identity', async () => {
