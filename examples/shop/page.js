@@ -37,7 +37,7 @@ const showError = (error) => show('order', error.message)
 const button = document.querySelector('button')
 button.addEventListener('click', () => order().catch(showError))
 button.disabled = false
-document.querySelector('h1').textContent = `Hello, ${decodeURIComponent(sub)}`
+document.querySelector('h1').textContent = `Hello, ${decodeURIComponent(sub.replaceAll('~', '%'))}`
 
 // After a reload, the page follows its last order again.
 const lastOrder = sessionStorage.getItem('order')
