@@ -2,6 +2,7 @@
  * Redrives and deletes dead letters that the dashboard or the CLI has chosen one by one. The cluster can choose only by
  * origin and reason, so a choice by error needs a list of the messages.
  */
+import type { MeshError } from '../wire/errors.ts'
 import type { Client } from './client.ts'
 import type { DeadLetter } from './message/dead-letter.ts'
 import type { FlowStatus } from './message/flow-reads.ts'
@@ -75,7 +76,9 @@ async function heightsOf(client: Client, letters: readonly Letter[]): Promise<Ma
       (await client
         .queue(queue)
         .flowOf(id)
-        .catch(() => undefined))
+        .catch((error: MeshError) => {
+          if (error.code !== 'Forbidden' && error.code !== 'NotFound') throw error
+        }))
     if (root) measure(root)
   }
   return heights

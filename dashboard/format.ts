@@ -69,6 +69,13 @@ export function bytes(value: number | undefined): string {
   return `${unit === 0 || left >= 100 ? whole.format(left) : tenths.format(left)} ${units[unit]}`
 }
 
+/** Formats a size that somebody has set, without rounding: `1.5 MiB`, but `1,050,000 bytes`. */
+export function exactBytes(value: number): string {
+  let left = value
+  while (left >= 1024) left /= 1024
+  return Number.isInteger(left >= 100 ? left : 10 * left) ? bytes(value) : counted(value, 'byte')
+}
+
 export function moment(at: Date): string {
   return time.format(at)
 }

@@ -23,6 +23,8 @@ export const SECOND = 1_000
 export const ONCE = Number.POSITIVE_INFINITY
 /** The interval is at least this many times the duration of a request, which throttles the load on a busy node. */
 const THROTTLE_FACTOR = 10
+/** But it grows only by this factor, since the page counts as current meanwhile. */
+const STRETCH_MAX = 2
 const RETRY_MS = 500
 
 const polls = new Set<Poll<unknown>>()
@@ -60,6 +62,10 @@ export function useStaleness(): Staleness | undefined {
 /** Whether the call may get an answer if it is repeated. */
 export function isUnanswered(error: unknown): error is MeshError {
   return error instanceof MeshError && (error.retryable || error.outcome === 'unknown' || error.code === 'Aborted')
+}
+
+export function throttled(everyMs: number, costMs: number): number {
+  return Math.min(STRETCH_MAX * everyMs, Math.max(everyMs, THROTTLE_FACTOR * costMs))
 }
 
 function pageStaleness(): Staleness | undefined {
@@ -122,7 +128,7 @@ class Poll<T> {
     const durationMs = performance.now() - startMs
     const costMs = Math.min(durationMs, this.#lastDurationMs)
     this.#lastDurationMs = durationMs
-    if (this.#everyMs !== ONCE) this.#runIn(Math.max(this.#everyMs, THROTTLE_FACTOR * costMs))
+    if (this.#everyMs !== ONCE) this.#runIn(throttled(this.#everyMs, costMs))
   }
 
   #runIn(delayMs: number): void {

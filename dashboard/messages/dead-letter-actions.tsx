@@ -1,12 +1,20 @@
 /** The buttons that redrive or delete many dead letters: whole groups by origin and reason, or chosen ones. */
 import type { Client, LocatedDeadLetterCount } from '../../client/browser.ts'
-import { byKey, type Letter, type Step, stepsToDelete, stepsToRedrive } from '../../client/chosen-dead-letters.ts'
+import {
+  byKey,
+  type Letter,
+  letterOf,
+  type Step,
+  stepsToDelete,
+  stepsToRedrive,
+} from '../../client/chosen-dead-letters.ts'
 import { count, counted } from '../format.ts'
 import { unlessNotFound } from '../not-found.ts'
 import { Action, failAfter } from '../parts/action.tsx'
 import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
+import { readDeadLetters } from './dead-letter-pages.ts'
 
 export type Choice = { readonly groups: readonly LocatedDeadLetterCount[] } | { readonly letters: readonly Letter[] }
 
@@ -17,12 +25,14 @@ interface DeadLetterActionsProps {
   readonly choice: Choice
   /** Follows the verb on the buttons, such as `3 selected`. */
   readonly subject?: string | undefined
+  /** The error or the search that has chosen them, for the dialogs. */
+  readonly about?: string | undefined
   /** The dead-letter queues from which nothing may be deleted. */
   readonly isProtected: (queue: string) => boolean
   readonly onEnd: () => void
 }
 
-export function DeadLetterActions({ choice, subject = '', isProtected, onEnd }: DeadLetterActionsProps) {
+export function DeadLetterActions({ choice, subject = '', about, isProtected, onEnd }: DeadLetterActionsProps) {
   const client = useClient()
   const may = useMay()
   const items = 'groups' in choice ? choice.groups : choice.letters
@@ -32,7 +42,11 @@ export function DeadLetterActions({ choice, subject = '', isProtected, onEnd }: 
     new Set(items.map((each) => each.deadLetterQueue)),
   ]
   const [origin] = origins
-  const letters = `${counted(total, 'dead letter')} of ${origins.size === 1 ? origin : counted(origins.size, 'queue')}`
+  const from = origins.size === 1 ? origin : counted(origins.size, 'queue')
+  const letters =
+    'groups' in choice
+      ? `all these dead letters of ${from} (${count(total)} at present)`
+      : `${counted(total, 'dead letter')} of ${from}${about === undefined ? '' : ` with “${about}”`}`
   const redrive = async () => {
     const moved = await runSteps(await redriveSteps(client, choice), 'redriven').finally(onEnd)
     const missing = moved < total && (await missingText(client, [...origins]).catch(() => ''))
@@ -49,6 +63,7 @@ export function DeadLetterActions({ choice, subject = '', isProtected, onEnd }: 
       {[...origins].some((each) => may('write', each)) && (
         <Action
           label={`Redrive ${subject}`.trim()}
+          isLive={'groups' in choice}
           question={`Moves ${letters} back to the ${origins.size === 1 ? 'queue' : 'queues'}. A parent in a flow fails again unless its failed children return too.`}
           fields={<MissingOrigins origins={[...origins]} />}
           run={redrive}
@@ -57,8 +72,9 @@ export function DeadLetterActions({ choice, subject = '', isProtected, onEnd }: 
       {mayDelete && ![...holders].some(isProtected) && (
         <Action
           label={`Delete ${subject}`.trim()}
+          isLive={'groups' in choice}
           isDangerous
-          question={`Permanently deletes ${letters}, and ends their failed flows.`}
+          question={`Permanently deletes ${letters}. A failed flow ends with its dead letters.`}
           run={remove}
         />
       )}
@@ -89,8 +105,17 @@ async function runSteps(steps: readonly Step[], verb: string): Promise<number> {
 
 async function redriveSteps(client: Client, choice: Choice): Promise<Step[]> {
   if ('letters' in choice) return await stepsToRedrive(client, choice.letters.toReversed())
+  const { groups } = choice
+  const [holders, origins] = [byKey(groups, (group) => group.deadLetterQueue), byKey(groups, (group) => group.queue)]
+  if (holders.length > 1 && origins.length > 1) {
+    // A flow may be spread over the dead-letter queues, and only a list tells in which order its jobs must return.
+    const sources = groups.map(({ deadLetterQueue: queue, queue: origin, reason }) => ({ queue, origin, reason }))
+    const letters: Letter[] = []
+    for await (const row of readDeadLetters(client, sources)) letters.push(letterOf(row))
+    return await redriveSteps(client, { letters })
+  }
   // One redrive for all origins lets the cluster return each flow as a whole.
-  return byKey(choice.groups, (group) => group.deadLetterQueue).map(([first, ...others]) => () => {
+  return holders.map(([first, ...others]) => () => {
     const origin = others.every(({ queue }) => queue === first!.queue) ? first!.queue : undefined
     return client
       .queue(first!.deadLetterQueue)

@@ -58,7 +58,7 @@ export function DeadLetterErrors({ sources, search, revision, actions }: DeadLet
               {readsAll ? 'Counting…' : 'Count all'}
             </button>
           )}
-          {search !== '' && matches.length > 0 && actions(matches, `${count(matches.length)} found`)}
+          {search !== '' && matches.length > 0 && actions(matches, `${count(matches.length)} found`, search)}
         </p>
       )}
       <Table columns={columns}>
@@ -66,7 +66,7 @@ export function DeadLetterErrors({ sources, search, revision, actions }: DeadLet
           <tr key={group[0]!.error}>
             <td class="name">{group[0]!.error}</td>
             <td class="number">{count(group.length)}</td>
-            <td class="number">{actions(group)}</td>
+            <td class="number">{actions(group, '', group[0]!.error)}</td>
           </tr>
         ))}
       </Table>
@@ -100,11 +100,14 @@ function errorOf({ errorName, error, reason }: DeadLetter): string {
   return errorTextOf({ errorName, error: error?.slice(0, ERROR_CHARS) }) || `(${reason}, without an error)`
 }
 
-/** The largest group first. If there are too many errors to show, those that differ only in numbers and ids are merged. */
+/** The largest group first. Errors that differ only in numbers and ids are merged if they are too many to show. */
 function byError(matches: Count['matches']): Count['matches'][] {
-  const exact = new Set(matches.map(({ error }) => error))
-  const masked = (error: string) =>
-    exact.size <= ERRORS_SHOWN ? error : error.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? '#' : word))
-  const labelled = matches.map((each) => ({ ...each, error: masked(each.error) }))
-  return byKey(labelled, ({ error }) => error).sort((a, b) => b.length - a.length)
+  const masked = (error: string) => error.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? '#' : word))
+  return byKey(matches, ({ error }) => masked(error))
+    .flatMap((alike) => {
+      const exact = byKey(alike, ({ error }) => error)
+      const error = masked(alike[0]!.error)
+      return exact.length <= ERRORS_SHOWN ? exact : [alike.map((each) => ({ ...each, error }))]
+    })
+    .sort((a, b) => b.length - a.length)
 }

@@ -52,10 +52,11 @@ export function DeadLetterList({ route, counts, origin, holder }: DeadLetterList
     (row) => row.deadLetterQueue === params.in && row.queue === params.origin && row.reason === params.reason,
   )
   const sources = chosen ? sourcesOf([chosen], chosen.queue) : holder ? [{ queue: holder }] : sourcesOf(counts, origin)
-  const actions = (choice: Choice, subject?: string) => (
+  const actions = (choice: Choice, subject?: string, about?: string) => (
     <DeadLetterActions
       choice={choice}
       subject={subject}
+      about={about}
       isProtected={(name) => protectionOf({ name }) !== undefined}
       onEnd={() => setChanges((before) => before + 1)}
     />
@@ -64,7 +65,7 @@ export function DeadLetterList({ route, counts, origin, holder }: DeadLetterList
     sources,
     search,
     revision: JSON.stringify(counts),
-    actions: (letters: readonly Letter[], subject?: string) => actions({ letters }, subject),
+    actions: (letters: readonly Letter[], subject?: string, about?: string) => actions({ letters }, subject, about),
   }
   const linkOf = (row: LocatedDeadLetterCount) =>
     linkTo(route.page, route.name, {

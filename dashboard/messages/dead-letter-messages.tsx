@@ -29,7 +29,7 @@ export interface DeadLetterViewProps {
   /** A value that changes whenever the counts of dead letters change. */
   readonly revision: string
   /** Renders the buttons for these dead letters. */
-  readonly actions: (letters: readonly Letter[], subject?: string) => ComponentChildren
+  readonly actions: (letters: readonly Letter[], subject?: string, about?: string) => ComponentChildren
 }
 
 /** A row's key includes the origin: a message that failed in several queues has several dead letters with one id. */

@@ -34,7 +34,7 @@ export interface DeadLetterPage {
 export function readDeadLetters(
   client: Client,
   sources: readonly Source[],
-  signal: AbortSignal,
+  signal?: AbortSignal,
 ): AsyncGenerator<DeadLetterRow, void> {
   let forbidden = 0
   async function* list({ queue, ...filter }: Source): AsyncGenerator<DeadLetterRow> {

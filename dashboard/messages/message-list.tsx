@@ -63,7 +63,7 @@ export function MessageList({ route, queue, state }: MessageListProps) {
         <Nothing>{`No ${after === undefined ? '' : 'further '}messages are ${state.replace('-', ' ')}.`}</Nothing>
       )}
       {poll.value?.newestFirst && (
-        <p class="quiet">The newest first, as LRANGE lists them. Consumers get the last one first.</p>
+        <p class="quiet">The newest first, as LRANGE lists them. RPOP takes from the end of this list.</p>
       )}
       <Table columns={columns}>
         {messages?.map((message) => (

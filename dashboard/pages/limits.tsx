@@ -1,7 +1,7 @@
 /** The limits of the cluster, and their use. */
 
 import type { LimitUsage } from '../../client/browser.ts'
-import { bytes, count, duration } from '../format.ts'
+import { bytes, count, duration, exactBytes, exactDuration } from '../format.ts'
 import { Action } from '../parts/action.tsx'
 import { NumberField, numberIn } from '../parts/fields.tsx'
 import { type Column, Table } from '../parts/list.tsx'
@@ -29,6 +29,7 @@ const columns: readonly Column[] = [
 ]
 
 const formats = { count, bytes, ms: duration }
+const exactFormats = { count, bytes: exactBytes, ms: exactDuration }
 const fieldLabels = { count: 'Limit', bytes: 'Limit in bytes', ms: 'Limit in milliseconds' }
 
 export function Limits() {
@@ -50,7 +51,7 @@ export function Limits() {
               <td class="name">{name}</td>
               <td class="minor">{description}</td>
               <td class="number">{formats[unit](used)}</td>
-              <td class="number">{formats[unit](limit)}</td>
+              <td class="number">{exactFormats[unit](limit)}</td>
               <td class="number">
                 {used >= WARNING_SHARE * limit ? <span class="badge warning">{percent}</span> : percent}
               </td>
@@ -70,12 +71,12 @@ function ChangeLimit({ usage }: { readonly usage: LimitUsage }) {
   const change = async (values: FormData) => {
     const value = numberIn(values, 'value')
     await admin.setLimit(name, value ?? null)
-    return `The limit ${name} is now ${formats[unit](value ?? byDefault)}.`
+    return `The limit ${name} is now ${exactFormats[unit](value ?? byDefault)}.`
   }
   return (
     <Action
       label="Change"
-      question={`Changes ${name}. The highest possible limit is ${formats[unit](highest)}, and an empty field restores the default. A value below the present use removes nothing.`}
+      question={`Changes ${name}. The highest possible limit is ${exactFormats[unit](highest)}, and an empty field restores the default. A value below the present use removes nothing.`}
       fields={<NumberField label={fieldLabels[unit]} name="value" value={limit} placeholder={`${byDefault}`} />}
       run={change}
     />

@@ -81,7 +81,14 @@ function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<Stre
   }
   const question = `Permanently deletes ${name} with ${counted(messages + delayed, 'message')}, and its groups. Its readers fail.`
   return (
-    <Action label="Delete stream" isDangerous question={question} fields={<UseWarning name={name} />} run={remove} />
+    <Action
+      label="Delete stream"
+      isLive
+      isDangerous
+      question={question}
+      fields={<UseWarning name={name} />}
+      run={remove}
+    />
   )
 }
 

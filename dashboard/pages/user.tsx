@@ -1,6 +1,7 @@
 /** One user: permissions, credentials and quotas, and the administrator's actions. */
 import type { UserChanges, UserInfo } from '../../client/browser.ts'
-import { bytes, count } from '../format.ts'
+import { isSizeQuota } from '../../wire/model/quotas.ts'
+import { bytes, count, exactBytes } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
 import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
@@ -151,10 +152,8 @@ function Quotas({ user: { quotas = {}, usage } }: { readonly user: UserInfo }) {
           <div key={quota}>
             <dt>{quotaLabels[quota]}</dt>
             <dd>
-              {[used[quota], quotas[quota]]
-                .filter((each) => each !== undefined)
-                .map((each) => (/Bytes$|^bytes/.test(quota) ? bytes(each) : count(each)))
-                .join(' of ')}
+              {used[quota] !== undefined && `${(isSizeQuota(quota) ? bytes : count)(used[quota])} of `}
+              {(isSizeQuota(quota) ? exactBytes : count)(quotas[quota]!)}
             </dd>
           </div>
         ))}

@@ -17,6 +17,8 @@ interface ActionProps {
   readonly fields?: ComponentChildren
   readonly isDangerous?: boolean
   readonly isMain?: boolean
+  /** Set it if the action covers all that is there when it runs. The open dialog then follows `question` and `run`. */
+  readonly isLive?: boolean
   /**
    * Runs the action with the values of the fields. Resolves with a sentence that describes the result. The dialog offers
    * another try only after an error that has changed nothing, as a `MeshError`'s `outcome` tells.
@@ -28,6 +30,8 @@ interface ActionProps {
 interface OpenAction extends ActionProps {
   readonly client: Client
   readonly may: May
+  /** The dialog stores a function here, to which the button passes its new props. */
+  readonly follow: { current: ((action: ActionProps) => void) | undefined }
 }
 
 const DialogContext = createContext<(action: OpenAction) => void>(() => {})
@@ -35,11 +39,13 @@ const DialogContext = createContext<(action: OpenAction) => void>(() => {})
 export function Action(action: ActionProps) {
   const openDialog = useContext(DialogContext)
   const [client, may] = [useClient(), useMay()]
+  const follow: OpenAction['follow'] = useRef(undefined)
+  useLayoutEffect(() => void (action.isLive && follow.current?.(action)))
   return (
     <button
       type="button"
       class={action.isDangerous ? 'danger' : action.isMain ? 'main' : ''}
-      onClick={() => openDialog({ ...action, client, may })}
+      onClick={() => openDialog({ ...action, client, may, follow })}
     >
       {action.label}
     </button>
@@ -87,8 +93,11 @@ async function outcomeOf({ run }: ActionProps, values: FormData): Promise<Step> 
   }
 }
 
-function Dialog({ action, remove }: { readonly action: ActionProps; readonly remove: () => void }) {
-  const { label, question, fields, isDangerous = false } = action
+function Dialog({ action, remove }: { readonly action: OpenAction; readonly remove: () => void }) {
+  const { label, fields, isDangerous = false } = action
+  const [current, setCurrent] = useState<ActionProps>(action)
+  // With another label, the button stands for another action, such as one on all groups after its own has gone.
+  const follow = (next: ActionProps) => next.label === label && setCurrent(next)
   const dialog = useRef<HTMLDialogElement>(null)
   const cancel = useRef<HTMLButtonElement>(null)
   /** The URL of the page that the dialog may cover. */
@@ -97,6 +106,7 @@ function Dialog({ action, remove }: { readonly action: ActionProps; readonly rem
   const staleness = useStaleness()
   // The dialog opens in a layout effect, which runs early enough for it to get the first key press after the click.
   useLayoutEffect(() => {
+    action.follow.current = follow
     dialog.current!.showModal()
     // Focus Cancel, so that Enter alone changes nothing. A field keeps the focus only while the form is invalid.
     if (dialog.current!.querySelector(':invalid') === null) cancel.current!.focus()
@@ -106,7 +116,10 @@ function Dialog({ action, remove }: { readonly action: ActionProps; readonly rem
   }, [])
   const start = async (form: HTMLFormElement) => {
     setStep({ type: 'running' })
-    setStep(await outcomeOf(action, new FormData(form)))
+    action.follow.current = undefined
+    const step = await outcomeOf(current, new FormData(form))
+    if (step.type === 'asking') action.follow.current = follow
+    setStep(step)
     refreshPage()
     page.current = location.hash
     // A dialog that was closed meanwhile returns with the outcome.
@@ -121,12 +134,13 @@ function Dialog({ action, remove }: { readonly action: ActionProps; readonly rem
       <form
         onSubmit={(event) => {
           event.preventDefault()
-          void start(event.currentTarget)
+          if (type === 'asking') void start(event.currentTarget)
         }}
       >
         <h2>{label}</h2>
-        <p role="status">{result ?? question}</p>
-        {type !== 'ended' && fields}
+        <p role="status">{result ?? current.question}</p>
+        {/* After an unknown outcome, the user may need what was typed. */}
+        {(type !== 'ended' || error !== undefined) && fields}
         <footer>
           {type !== 'ended' && <StaleNotice staleness={staleness} />}
           <Failure error={error} />

@@ -13,11 +13,12 @@ export function StaleNotice({ staleness, status }: StaleNoticeProps) {
   if (staleness === undefined) return null
   const { since, cause } = staleness
   const isSilent = ['Connection', 'Timeout', 'Aborted'].includes(cause.code)
+  const hasNoLeader = status !== undefined && !status.leader
+  const why = hasNoLeader ? 'its node knows no leader' : isSilent ? 'its node does not answer' : cause.message
   const others = status?.members.filter(({ id, url }) => id !== status.node && url !== undefined) ?? []
   return (
     <p class="notice bad stale-notice" aria-live="assertive">
-      <strong>This page is out of date{since && ` since ${clock(since)}`}:</strong>{' '}
-      {isSilent ? 'its node does not answer' : cause.message}. It keeps trying.
+      <strong>This page is out of date{since && ` since ${clock(since)}`}:</strong> {why}. It keeps trying.
       {others.length > 0 && ' Open it at another node:'}
       {/* A new tab leaves this one to report the outcome of a running action. */}
       {others.map(({ id, url }) => (

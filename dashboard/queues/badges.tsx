@@ -1,7 +1,7 @@
 /** Badges that summarize the settings of a queue. */
 import type { DeadLetterRoute, QueueFigures } from '../../client/browser.ts'
 import type { PerKeyRule, Rate } from '../../wire/model/queue-settings.ts'
-import { bytes, count, counted, exactDuration, moment } from '../format.ts'
+import { count, counted, exactBytes, exactDuration, moment } from '../format.ts'
 import { type Badge, BadgeList } from '../parts/badge-list.tsx'
 import { deadLetterText, rateText } from './settings.tsx'
 
@@ -37,7 +37,7 @@ const badgeFor: Readonly<Record<string, (value: never, queue: QueueFigures) => B
     text: `up to ${counted(length, 'message')}`,
     title: 'Maximum length of the queue',
   }),
-  maxBytes: (size: number) => ({ text: `up to ${bytes(size)}`, title: 'Maximum size of the queue' }),
+  maxBytes: (size: number) => ({ text: `up to ${exactBytes(size)}`, title: 'Maximum size of the queue' }),
   rate: (rate: Rate) => ({ text: `delivers up to ${rateText(rate)}`, title: 'Rate limit of deliveries' }),
   perKey: ({ concurrency = 1, rate }: PerKeyRule) => ({
     text: `${count(concurrency)} in flight${rate ? ` and ${rateText(rate)}` : ''} per key`,

@@ -67,6 +67,7 @@ export function QueueActions({ queue: stats, isProtected }: QueueActionsProps) {
       {may('read', name) && may('write') && (
         <Action
           label="Move messages"
+          isLive
           question={`Moves ${counted(ready - staying, 'ready message')} of ${name} to the end of another queue.${stayingNote}`}
           fields={<TextField label="Queue to move to" name="to" isRequired />}
           run={move}
@@ -75,6 +76,7 @@ export function QueueActions({ queue: stats, isProtected }: QueueActionsProps) {
       {!isProtected && (may('manage') || may('configure', name)) && (
         <Action
           label="Purge"
+          isLive
           isDangerous
           question={`Permanently deletes ${counted(ready + delayed + blocked, 'message')} in ${name}. Messages in flight stay.${flowNote}`}
           run={purge}
@@ -83,6 +85,7 @@ export function QueueActions({ queue: stats, isProtected }: QueueActionsProps) {
       {!isProtected && mayManage && name !== DEAD_LETTERS && (
         <Action
           label="Delete queue"
+          isLive
           isDangerous
           question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled + blocked, 'message')}, and cancels ${counted(consumers, 'consumer')}.${flowNote}`}
           fields={<UseWarning name={name} />}

@@ -7,7 +7,7 @@ import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { May } from '../../wire/model/permissions/decisions.ts'
 import { policyText } from '../../wire/model/policies/policy.ts'
 import { defaultRetryRule, type QueueSettingName, type Rate } from '../../wire/model/queue-settings.ts'
-import { bytes, count, exactDuration } from '../format.ts'
+import { count, exactBytes, exactDuration } from '../format.ts'
 import { Action, failAfter } from '../parts/action.tsx'
 import { DurationField, NumberField, numberIn, SelectField, TextField, textIn } from '../parts/fields.tsx'
 import { Table } from '../parts/list.tsx'
@@ -15,6 +15,7 @@ import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 import { overridesOf, patternOf } from './overrides.ts'
+import { RemovalWarning } from './removal-warning.tsx'
 
 interface Setting<Value> {
   readonly label: string
@@ -59,7 +60,7 @@ const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<Queue
   deadLetter: { label: 'Dead letters go to', unset: DEAD_LETTERS, text: deadLetterText, field: 'text' },
   overflow: { label: 'Overflow', unset: 'none', text: String, field: ['reject', 'drop-oldest', 'reject-dead-letter'] },
   maxLength: { label: 'Maximum length', unset: 'no limit', text: count, field: 'number' },
-  maxBytes: { label: 'Maximum bytes', unset: 'no limit', text: bytes, field: 'number' },
+  maxBytes: { label: 'Maximum bytes', unset: 'no limit', text: exactBytes, field: 'number' },
   rate: { label: 'Rate limit', unset: 'no limit', text: rateText },
   perKey: {
     label: 'For each key',
@@ -171,7 +172,11 @@ function OverrideSettings({ queue, overrides }: SettingsProps) {
     <Action
       label="Override settings"
       question="These values take precedence over what applications declare. Empty a field to remove the queue’s own override. Those of patterns stay."
-      fields={<SettingFields values={before} current={queue} />}
+      fields={
+        <RemovalWarning queue={queue} settingsIn={settingsIn}>
+          <SettingFields values={before} current={queue} />
+        </RemovalWarning>
+      }
       run={override}
     />
   )

@@ -39,7 +39,7 @@ it('An operator finds a failed message among the dead letters, and redrives it',
   await sees(page, '{"order":4711}')
   isBroken = false
   await page.getByRole('button', { name: 'Redrive', exact: true }).first().click()
-  await sees(page, 'Moves 1 dead letter of mail back to the queue.')
+  await sees(page, 'Moves all these dead letters of mail (1 at present) back to the queue.')
   expect(handled).toEqual([])
   await page.getByRole('dialog').getByRole('button', { name: 'Redrive' }).click()
   await sees(page, '1 message redriven.')

@@ -2,6 +2,7 @@
 
 import { expect, it } from 'vitest'
 import type { Queue } from '../../client/index.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { go, runAction, sees } from './actions.ts'
@@ -92,4 +93,61 @@ it("A queue's tab has the dead letters in its former dead-letter queue", async (
   const page = await open('queues/jobs')
   await go(page, 'Dead 2')
   await page.getByRole('row', { name: /^jobs rejected old 2/ }).waitFor()
+})
+
+it('Only an error with many variants is merged, and a dialog names the error or counts those that arrive', async () => {
+  const { client, open } = await start()
+  const jobs = client.queue('jobs')
+  await fail(jobs, 15, (n) => (n < 12 ? `amount ${n} is too large` : `HTTP ${n === 12 ? 404 : 503}`))
+  const page = await open()
+  await page.getByRole('row', { name: /^amount # is too large 12/ }).waitFor()
+  await page
+    .getByRole('row', { name: /^HTTP 503 2/ })
+    .getByRole('button', { name: 'Delete' })
+    .click()
+  await sees(page.getByRole('dialog'), 'deletes 2 dead letters of jobs with “HTTP 503”')
+  await page.keyboard.press('Escape')
+  await page
+    .getByRole('row', { name: /^jobs rejected/ })
+    .getByRole('button', { name: 'Delete' })
+    .click()
+  await sees(page.getByRole('dialog'), '(15 at present)')
+  await fail(jobs, 2)
+  await sees(page.getByRole('dialog'), '(17 at present)')
+})
+
+it('An open dialog of a group does not spread to all groups when its own is gone', async () => {
+  const { client, open } = await start()
+  for (const name of ['a', 'b', 'c']) await fail(client.queue(name), 1)
+  const page = await open()
+  await page.getByRole('link', { name: 'a', exact: true }).click()
+  await page.getByRole('button', { name: 'Delete these' }).click()
+  await client.queue('a').redrive({ own: true })
+  await page.locator('main button', { hasText: 'Delete all' }).waitFor()
+  await page.getByRole('dialog').getByRole('button', { name: 'Delete these' }).click()
+  await sees(page.getByRole('dialog'), '0 messages deleted.')
+})
+
+it('Redrive all resumes a flow whose jobs are in several dead-letter queues', async () => {
+  const { client, open } = await start()
+  for (const name of ['z.dead', 'ship']) await client.queue(name).declare()
+  await client.queue('charge').declare({ deadLetter: 'z.dead' })
+  const { id } = await client.flow({ queue: 'ship', body: 1, children: [{ queue: 'charge', body: 1 }] })
+  await (await client.queue('charge').receive())[0]!.reject({ error: 'declined' })
+  expect(await runAction(await open(), 'Redrive all')).toBe('2 messages redriven.')
+  expect(await client.queue('ship').status(id)).toMatchObject({ state: 'blocked' })
+})
+
+it('A user is told only the dead-letter queues whose counts it may read', async () => {
+  const token = 'a-token-that-nobody-guesses-in-time'
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [token] }, 1))
+  const client = await mesh.client('n1', { token })
+  for (const deadLetter of ['ops.old', 'ops.new']) {
+    await client.queue(deadLetter).declare()
+    await client.queue('t.jobs').declare({ deadLetter })
+    await fail(client.queue('t.jobs'), 1)
+  }
+  await client.admin.setUser('ann', { password: token, rights: { read: ['t.#'], write: ['t.#'] } })
+  const ann = RawClient.of(await mesh.client('n1', { user: 'ann', password: token }))
+  expect(await ann.query('deadLetterQueues', { origin: 't.jobs', consistent: true })).toEqual(['ops.new'])
 })

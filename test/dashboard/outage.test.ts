@@ -3,6 +3,8 @@ import { fileURLToPath } from 'node:url'
 import type { Page } from 'playwright-core'
 import { expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
+import { throttled } from '../../dashboard/poll.ts'
+import { LoopbackMesh } from '../integration/mesh.ts'
 import { HANG_MS, startCluster } from '../proof/for-test.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runAction, sees, submit } from './actions.ts'
@@ -83,6 +85,7 @@ it('Pages say that their node is frozen, and a closed dialog returns with its ou
   await showsOutage(tail, others)
   await events.append('events.new', 'meanwhile')
   await sees(dialog.getByRole('alert'), 'This may have happened')
+  expect(await dialog.getByLabel(/^Body/).inputValue()).toBe('"typed"')
   await dialog.getByRole('button', { name: 'Close' }).click()
 
   node.thaw()
@@ -90,4 +93,16 @@ it('Pages say that their node is frozen, and a closed dialog returns with its ou
   await sees(tail, 'meanwhile')
   await isCurrent(page)
   expect(await runAction(page, 'Pause')).toBe('The queue is paused.')
+})
+
+it('A page says that the majority is lost, and does not blame its node', async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 2))
+  const page = await openDashboard(mesh.url('n1'), 'queues')
+  await isCurrent(page)
+  await mesh.stopNode('n2')
+  await sees(page.locator('.stale-notice'), 'its node knows no leader')
+})
+
+it('Slow answers at most double the interval of a page', () => {
+  expect([10, 150, 1_800].map((costMs) => throttled(1_000, costMs))).toEqual([1_000, 1_500, 2_000])
 })

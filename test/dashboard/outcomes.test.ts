@@ -98,3 +98,27 @@ it('Going back closes a dialog', async () => {
   await page.goBack()
   await page.getByRole('dialog').waitFor({ state: 'detached' })
 })
+
+it('An override says which messages it removes, and an open Purge counts those that arrive', async () => {
+  const { client, page } = await start('queues')
+  const jobs = client.queue('jobs')
+  await jobs.declare({ maxBytes: 1_050_000, overflow: 'drop-oldest' })
+  await jobs.sendBatch([1, 2, 3, 4, 5].map((body) => ({ body })))
+  await visit(page, 'queues/jobs?tab=settings')
+  await page.getByRole('row', { name: /^Maximum bytes 1,050,000 bytes/ }).waitFor()
+  await page.getByRole('button', { name: 'Override settings' }).click()
+  const dialog = page.getByRole('dialog')
+  for (const [label, value, warning] of [
+    [/^Maximum length/, '2', 'This drops 3 of 5 messages now.'],
+    [/^Message TTL/, '1', 'The TTL of 1 s also applies to the 5 ready messages.'],
+    [/^Expires when/, '1', 'After 1 s without use, the queue is deleted with its 5 messages'],
+  ] as const) {
+    await dialog.getByLabel(label).fill(value)
+    await sees(dialog, warning)
+  }
+  await page.keyboard.press('Escape')
+  await page.getByRole('button', { name: 'Purge' }).click()
+  await sees(dialog, '5 messages')
+  await jobs.send(6)
+  await sees(dialog, '6 messages')
+})

@@ -68,9 +68,23 @@ function addDeclareCommand(queue: Command): void {
       return withClient(options, async (client) => {
         await client.queue(name).declare(Object.fromEntries(entries))
         for (const pattern of bind) await client.queue(name).bind(pattern)
+        if (entries.length > 0) await noteOverrides(client, name, entries)
       })
     },
   )
+}
+
+async function noteOverrides(client: Client, name: string, declared: readonly [string, unknown][]): Promise<void> {
+  // The queue is declared, also if the user may not see its stats.
+  const stats = await client
+    .queue(name)
+    .stats({ consistent: true })
+    .catch(() => undefined)
+  for (const [setting] of declared) {
+    if (!stats?.overridden?.includes(setting)) continue
+    const value = formatSetting(stats[setting as QueueSettingName], setting)
+    printNote(`an operator's override wins, so ${setting} is ${value}: see 'meshmq queue settings'`)
+  }
 }
 
 /** Returns the keys under which commander stores the parsed flags. Each parsed value is a `QueueChanges` object. */

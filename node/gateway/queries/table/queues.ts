@@ -96,11 +96,14 @@ export const queueQueries = {
     permission: filteredListing,
     audit: 'none',
     isLarge: true,
+    isSerial: true,
     answer: ({ origin }, context) =>
       queueNames(
         context,
         ({ name, deadLetters }) =>
-          deadLetters > 0 && context.permissions.deadLetters(name).some(({ queue }) => queue === (origin ?? queue)),
+          deadLetters > 0 &&
+          (context.permissions.seesQueue(name) || context.permissions.hasDeadLettersIn(name)) &&
+          context.permissions.deadLetters(name).some(({ queue }) => queue === (origin ?? queue)),
       ),
   },
   peek: {
@@ -197,6 +200,7 @@ export const queueQueries = {
     parse: { message: strict.message },
     permission: filteredListing,
     audit: 'none',
+    isSerial: true,
     answer: ({ message }, context) =>
       queueNames(
         context,
