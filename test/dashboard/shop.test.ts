@@ -90,5 +90,5 @@ it('two customers follow their own orders, through a renewed token and a killed 
   await bob.page.evaluate((id) => sessionStorage.setItem('order', id), annsOrder)
   await bob.page.reload()
   await bob.page.locator('#order li').waitFor()
-  expect(await bob.lines('order')).toEqual([expect.stringMatching(/lacks the right 'read' for 'orders'/)])
+  expect(await bob.lines('order')).toEqual([expect.stringContaining('only the jobs that it has sent')])
 })
