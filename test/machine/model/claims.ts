@@ -1,10 +1,8 @@
 /** What a principal with claims may not do in the reference model. */
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import type { ObjectKind } from '../../../wire/model/permissions/patterns.ts'
-import { storeDestination } from '../../../wire/model/stream.ts'
 import { mayUse } from './authors.ts'
-import { queueNameProblem } from './names.ts'
+import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem } from './names.ts'
 import { namedQueues } from './namespaces.ts'
 import { has } from './permissions.ts'
 import { isCustomer, nameOf } from './principals.ts'
@@ -25,7 +23,8 @@ export function mayUseOptions(model: ModelState, who: Who, topic: string, attrib
   const isForeignKey = key !== undefined && key.split('.')[0] !== who.user.split('sub=')[1]
   if (!isCustomer(who.user) || !(priority || maxAttempts || isLong || isForeignKey)) return true
   if (stream !== undefined) {
-    if (topic !== storeDestination(stream) || queueNameProblem(stream) !== undefined) return false
+    if (topic !== exchangeDestination({ exchange: '', keys: [stream] }) || queueNameProblem(stream) !== undefined)
+      return false
     return has(model, who, 'read', stream, 'stream') || isOwnName(model, who, 'write', stream, 'stream')
   }
   const [queue, way] = [destinedQueue(topic), destinedExchange(topic)]

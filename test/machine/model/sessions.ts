@@ -2,7 +2,6 @@
 
 import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
-import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { disrupt, hear } from './consumer-groups.ts'
 import { readClocks } from './downtime.ts'
@@ -93,7 +92,7 @@ function requestAttachment(model: ModelState, command: Extract<NodeFrame, { type
   const quotas = model.users.find(({ name }) => name === nameOf(user))?.quotas ?? {}
   const isUserAtQuota = excessOf(model, user, 'connections') !== undefined
   const servesHttp = (each: { isLocal?: boolean; protocol?: string | undefined } = {}) =>
-    each.isLocal === true && !isProtocolTag(each.protocol)
+    each.isLocal === true && !/^[a-z0-9]{1,31}$/.test(each.protocol ?? '')
   const attached = attachedAs(model, { user, identity })
   const returning = command.type === 'attach' ? model.sessions.find(({ id }) => id === command.session) : undefined
   const isIdentityAtQuota =
