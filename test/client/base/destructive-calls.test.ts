@@ -52,13 +52,13 @@ const destructive: Record<Kind, Record<string, unknown[]>> = {
 }
 
 const othersOfQueue = `bind consume consumers deadLetterCounts declare flowOf get inFlight job jobs list pause peek promote
-  receive result resume resumeFlow returning send sendBatch stats status`
+  receive result resume resumeFlow returning send sendBatch stats status watch`
 
 /** All other calls. */
 const others: Record<Kind, string> = {
   client: `broadcast close deadLetterCounts drain find flow getSchedule listen publish publishBatch queue request respond
     requestAll requestStream responders
-    pauseSchedule resumeSchedule runSchedule schedule schedules status store stream subscribe transaction usage`,
+    pauseSchedule resumeSchedule runSchedule schedule schedules status store stream subscribe transaction usage whoami`,
   admin: `addVirtualHost backup bucketStatus bullmqQueues cluster connections consumerGroups diffDefinitions exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems protect protectedPatterns queueOverrides
     queuePage queues recordBackup route redisKey redisKeys redisUsage services setLimit setResidentPrefixes setUser streams useOf users virtualHosts`,
