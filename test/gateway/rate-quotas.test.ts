@@ -238,9 +238,14 @@ it('refuses a session that returns with more private queues than the identity ha
 it('fails the calls of a lasting overload unsent, instead of sending them just before their deadline', async () => {
   const { clock, root, logIn } = await start({ messagesPerSecond: 20 })
   await root.respond('ask', () => 1)
-  const distant: typeof unpaced = (open) => (url, handlers) =>
-    open(url, { ...handlers, onFrame: (frame) => void clock.setTimer(100, () => handlers.onFrame(frame.slice())) })
-  const ann = await clock.passUntil(logIn('ann', { publishTimeoutMs: 1_000, requestTimeoutMs: 1_000 }, distant))
+  // The check of a token takes real time, so virtual time must stand still during the login.
+  let isDistant = false
+  const distant: typeof unpaced = (open) => (url, handlers) => {
+    const later = (frame: Uint8Array) => void clock.setTimer(100, () => handlers.onFrame(frame))
+    return open(url, { ...handlers, onFrame: (frame) => (isDistant ? later(frame.slice()) : handlers.onFrame(frame)) })
+  }
+  const ann = await logIn('ann', { publishTimeoutMs: 1_000, requestTimeoutMs: 1_000 }, distant)
+  isDistant = true
   const outcomes = new Set<string>()
   for (let i = 0; i < 100; i++) {
     for (const call of [ann.publish('clicks', 1), ann.request('ask', 1)])
