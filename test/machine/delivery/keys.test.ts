@@ -154,7 +154,8 @@ describe('Keys', () => {
     client.control({ type: 'purgeQueue', queue: 'q' })
     const empty = [...world.machine.checkpoint().chunks()].reduce((sum, { length }) => sum + length, 0)
     const { consumer } = client.consume('q', 1000)
-    for (let i = 0; i < 50; i++) send([`${i}`, { key: `tenant ${i}` }])
+    // One entry, since each leaves a row in the index of publishes.
+    send(...Array.from({ length: 50 }, (_, i): Parameters<typeof send>[0] => [`${i}`, { key: `tenant ${i}` }]))
     client.settle(consumer, 1, 50)
     world.advance(101)
     const after = [...world.machine.checkpoint().chunks()].reduce((sum, { length }) => sum + length, 0)
