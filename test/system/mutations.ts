@@ -5,6 +5,7 @@
  * Mutations are applied to a bundle, never to the sources (test/simulation/bundle.ts).
  */
 import { type Mutation, mutate, type Patch } from '../simulation/mutation.ts'
+import { customerMutations } from './customers/mutations.ts'
 import { serviceMutations } from './services/mutations.ts'
 import type { FaultKind } from './swarm.ts'
 
@@ -264,6 +265,7 @@ export const mutations: readonly Mutation[] = [
   ...sessions,
   ...sdk,
   ...serviceMutations,
+  ...customerMutations,
   ...machine,
   ...storage,
   ...members,

@@ -13,6 +13,8 @@ import { Violation } from '../simulation/violation.ts'
 import { Random } from '../support/random.ts'
 import type { ActorContext, SteadySettings } from './actors.ts'
 import { SimulatedClient } from './client.ts'
+import { customersOf } from './customers/customers.ts'
+import { type CustomerCounts, noCustomerCounts } from './customers/history.ts'
 import { DISTANT_TIME_FACTOR, drawDistance, SERVES_AT_A_DISTANCE, writeAndRead } from './distance.ts'
 import { drawFeatures, type Features } from './features.ts'
 import type { CheckContext, FinalCheck } from './final-checks/context.ts'
@@ -26,12 +28,13 @@ import { Oracle } from './oracle.ts'
 import { Pending } from './pending.ts'
 import { type Installations, installations } from './programs.ts'
 import { noServiceCounts, type ServiceCounts } from './services/history.ts'
-import { type Services, servicesOf } from './services/services.ts'
+import { servicesOf } from './services/services.ts'
+import type { SideWorkload } from './side-workload.ts'
 import { drawSwarm, type Swarm, withRareFaults } from './swarm.ts'
 import { type ActorClass, Workload } from './workload.ts'
 
 /** The events of a run, summed over many runs to measure coverage. */
-export interface RunCounts extends NemesisCounts, ServiceCounts {
+export interface RunCounts extends NemesisCounts, ServiceCounts, CustomerCounts {
   elections: number
   entries: number
   acked: number
@@ -117,7 +120,7 @@ class Run {
   readonly #nodes: SimulatedNode[]
   readonly #nemesis: Nemesis
   readonly #workload: Workload
-  readonly #services: Services | undefined
+  readonly #side: SideWorkload | undefined
   readonly #random: Random
   #healedMs = 0
   #distantReads = 0
@@ -151,12 +154,13 @@ class Run {
       this.#nemesis.raised(this.#nodes.find(({ id }) => id === leader)!)
     })
     this.#pending = new Pending(scheduler)
-    this.#services = guest === undefined && extension === undefined ? servicesOf(seed, swarm) : undefined
+    this.#side =
+      guest === undefined && extension === undefined ? (servicesOf(seed, swarm) ?? customersOf(seed)) : undefined
     const world: World = {
       ids,
       installations,
       swarm,
-      secret: this.#services?.history.hasLogins ? 'the-secret-of-a-simulated-cluster' : undefined,
+      secret: this.#side?.hasLogins ? 'the-secret-of-a-simulated-cluster' : undefined,
       scheduler,
       network,
       oracle: this.#oracle,
@@ -210,7 +214,7 @@ class Run {
       random: workloadRandom,
       clockSkew: swarm.clockSkew,
       guest,
-      services: this.#services,
+      side: this.#side,
     })
     const target = { swarm, scheduler, network, trace, random: nemesisRandom, nodes: this.#nodes }
     this.#nemesis = new Nemesis({ ...target, workload: this.#workload, members, addNode, onFailure: this.#fail })
@@ -268,7 +272,7 @@ class Run {
       run: (ms, until) => this.#advance(ms, until),
       conclude: () => this.#conclude(),
     }
-    await this.#services?.check(context)
+    await this.#side?.check(context)
     if (extension !== undefined) await extension.check(context)
     const { trial } = this.#features
     if (trial !== undefined) await runTrial(trial, context)
@@ -352,7 +356,7 @@ class Run {
     const waiting = new Set(this.#nodes.map(({ id }) => id))
     for (const id of waiting) {
       const process = new SimulatedClient(`probe-${id}`, this.#network, this.#random.fork(), 0)
-      this.#services?.prepare(process)
+      this.#side?.prepare(process)
       const done = () => {
         waiting.delete(id)
         this.#distantReads++
@@ -459,7 +463,9 @@ class Run {
       redeliveries,
       replies,
       requestsFailed,
-      ...(this.#services?.history.counts ?? noServiceCounts),
+      ...noServiceCounts,
+      ...noCustomerCounts,
+      ...this.#side?.counts,
       tunings,
       distantReads: this.#distantReads,
       statesCompared: this.#oracle.statesCompared,

@@ -18,9 +18,8 @@ import { Consumer, ExclusiveSubscriber, QueueConsumer, Receiver } from './consum
 import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
 import { Purger } from './purger.ts'
-import type { Services } from './services/services.ts'
-
-type CreateActor = (process: SimulatedClient, random: Random) => Actor
+import { UserCreator } from './services/logins.ts'
+import type { CreateActor, SideWorkload } from './side-workload.ts'
 
 export type ActorClass = new (process: SimulatedClient, shared: ActorContext, random: Random) => Actor
 
@@ -37,7 +36,7 @@ export interface WorkloadOptions {
   readonly random: Random
   readonly clockSkew: number
   readonly guest?: ActorClass | undefined
-  readonly services?: Services | undefined
+  readonly side?: SideWorkload | undefined
 }
 
 export class Workload {
@@ -53,13 +52,13 @@ export class Workload {
 
   /** Declares the queues, and then starts all other clients. */
   start(): void {
-    const { shared, services } = this.#options
+    const { shared, side } = this.#options
     const creator = this.#add('declare', (process, random) => {
       const first = new QueueCreator(process, shared, random, () => {
         this.isBootstrapped = true
         this.#startAll()
       })
-      return services?.before(first, shared, random) ?? first
+      return side?.hasLogins ? new UserCreator(process, shared, random, first) : first
     })
     this.#start(creator)
   }
@@ -175,8 +174,8 @@ export class Workload {
     for (const queue of shared.ledger.queues) {
       add(`${queue}r`, work.receiversPerQueue, (process, random) => new Receiver(process, shared, random, queue))
     }
-    const { guest, services } = this.#options
-    for (const role of services?.roles(shared) ?? []) add(...role)
+    const { guest, side } = this.#options
+    for (const role of side?.roles(shared) ?? []) add(...role)
     if (guest !== undefined) this.startGuest('guest1', guest)
   }
 
@@ -190,7 +189,7 @@ export class Workload {
     const { network, random, clockSkew } = this.#options
     const process = new SimulatedClient(`${role.name}.${++role.starts}`, network, random.fork(), clockSkew)
     process.onReturn = () => this.#options.shared.ledger.returned()
-    this.#options.services?.prepare(process)
+    this.#options.side?.prepare(process)
     role.actor = role.create(process, random.fork())
     role.actor.start()
   }

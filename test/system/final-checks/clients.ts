@@ -1,6 +1,7 @@
 /** Final checks with one fault that hits the clients of a healed cluster, or the node that serves one of them. */
 import { Violation } from '../../simulation/violation.ts'
 import { spareQueues, TICKS } from '../actors.ts'
+import { ORDERS } from '../customers/history.ts'
 import { REDRIVEN } from '../operators.ts'
 import { isMeshError } from '../program.ts'
 import { PURGED } from '../purger.ts'
@@ -40,7 +41,7 @@ function attachedSessions({ leader, nodes }: CheckContext): number[] {
 
 /** The queues that no client has declared as durable. */
 function exclusiveQueues({ leader, shared }: CheckContext): readonly string[] {
-  const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, TICKS, 'meshmq.dead-letters']
+  const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, TICKS, ORDERS, 'meshmq.dead-letters']
   return (leader()?.replica.machine.queues.names() ?? []).filter(
     (name) => !durable.includes(name) && !name.startsWith(PURGED),
   )

@@ -9,8 +9,8 @@ import { USER } from './history.ts'
 
 const DOMAIN = 'clients.example'
 
-export function certify({ host, name }: SimulatedClient): void {
-  const claims = { cn: name, dns: [DOMAIN] }
+export function certify({ host, name: process }: SimulatedClient, name = process, domain = DOMAIN): void {
+  const claims = { cn: name, dns: [domain] }
   host.certificate = { issuer: CERTIFICATE_ISSUER, claims, subject: name, expiresAtMs: 2 * EPOCH_MS }
 }
 

@@ -2,16 +2,15 @@
  * Services and their callers, which run beside the usual workload in every sixth seed. Their check on the healed cluster
  * makes each kind of call, and looks for what is left of the requests.
  */
-import type { Trace } from '../../simulation/trace.ts'
 import { Violation } from '../../simulation/violation.ts'
-import type { Random } from '../../support/random.ts'
-import type { Actor, ActorContext } from '../actors.ts'
+import type { ActorContext } from '../actors.ts'
 import type { SimulatedClient } from '../client.ts'
 import type { SimulatedNode } from '../node.ts'
+import type { CreateActor, SideContext, SideWorkload } from '../side-workload.ts'
 import type { Swarm } from '../swarm.ts'
 import { Caller } from './caller.ts'
 import { History } from './history.ts'
-import { certify, UserCreator } from './logins.ts'
+import { certify } from './logins.ts'
 import { Service } from './service.ts'
 import type { ServiceActor } from './service-actor.ts'
 
@@ -32,38 +31,27 @@ export function servicesOf(seed: number, { upgrade }: Swarm): Services | undefin
   return new Services(new History(remainder === SEEDS.withLogins, upgrade !== undefined))
 }
 
-/** The part of a final check's context that is needed here. */
-interface CheckContext {
-  readonly nodes: readonly SimulatedNode[]
-  readonly trace: Trace
-  readonly run: (ms: number, until?: () => boolean) => Promise<void>
-}
-
-type Create = (process: SimulatedClient, random: Random) => Actor
-
-export class Services {
-  readonly history: History
+class Services implements SideWorkload {
+  readonly hasLogins: boolean
+  readonly counts: object
+  readonly #history: History
   readonly #actors: ServiceActor[] = []
 
   constructor(history: History) {
-    this.history = history
+    this.#history = history
+    this.hasLogins = history.hasLogins
+    this.counts = history.counts
   }
 
-  /** Called for each new client process of the run. */
   prepare(process: SimulatedClient): void {
-    if (this.history.hasLogins) certify(process)
+    if (this.hasLogins) certify(process)
   }
 
-  /** Wraps the first actor of the run. */
-  before(first: Actor, shared: ActorContext, random: Random): Actor {
-    return this.history.hasLogins ? new UserCreator(first.process, shared, random, first) : first
-  }
-
-  roles(shared: ActorContext): [name: string, count: number, create: Create][] {
+  roles(shared: ActorContext): ReturnType<SideWorkload['roles']> {
     const create =
-      (Class: typeof Service | typeof Caller): Create =>
+      (Class: typeof Service | typeof Caller): CreateActor =>
       (process, random) => {
-        const actor = new Class(process, shared, random, this.history)
+        const actor = new Class(process, shared, random, this.#history)
         this.#actors.push(actor)
         return actor
       }
@@ -77,7 +65,7 @@ export class Services {
     return this.#actors.filter(({ process }) => process.host.alive)
   }
 
-  async check(context: CheckContext): Promise<void> {
+  async check(context: SideContext): Promise<void> {
     const { run, trace } = context
     trace.note('services', '')
     const services = () => this.#alive.filter((actor) => actor instanceof Service)
@@ -97,7 +85,7 @@ export class Services {
     await this.#expectNothingLeft(context)
   }
 
-  async #expectNothingLeft({ nodes, run }: CheckContext): Promise<void> {
+  async #expectNothingLeft({ nodes, run }: SideContext): Promise<void> {
     for (let waitedMs = 0; ; waitedMs += CHECK_EVERY_MS) {
       const left = [...this.#alive.map(({ leftovers }) => leftovers), ...nodes.map(leftoversOf)].filter(Boolean)
       if (left.length === 0) return
