@@ -2,7 +2,8 @@
  * Redrives and deletes dead letters that the dashboard or the CLI has chosen one by one. The cluster can choose only by
  * origin and reason, so a choice by error needs a list of the messages.
  */
-import type { MeshError } from '../wire/errors.ts'
+import { groupsOf } from '../wire/collections/groups-of.ts'
+import { MeshError } from '../wire/errors.ts'
 import type { Client } from './client.ts'
 import type { DeadLetter } from './message/dead-letter.ts'
 import type { FlowStatus } from './message/flow-reads.ts'
@@ -11,10 +12,10 @@ import type { StoredMessage } from './queue/peek.ts'
 import type { RedriveOptions } from './queue/redrive.ts'
 
 /** One dead letter, without its content. */
-export interface Letter extends Pick<LocatedDeadLetterCount, 'deadLetterQueue' | 'queue'> {
+export interface DeadLetterRef extends Pick<LocatedDeadLetterCount, 'deadLetterQueue' | 'queue'> {
   readonly id: string
   /** True if it has failed because its child in a flow has. */
-  readonly isParent: boolean
+  readonly failedByChild: boolean
 }
 
 /** A call that resolves with the number of dead letters that it has changed. */
@@ -22,9 +23,15 @@ export type Step = (options?: Pick<RedriveOptions, 'onProgress' | 'signal'>) => 
 
 const CONCURRENT_CALLS = 50
 
-export function letterOf({ queue, message }: { readonly queue: string; readonly message: StoredMessage }): Letter {
+export function deadLetterRefOf({
+  queue,
+  message,
+}: {
+  readonly queue: string
+  readonly message: StoredMessage
+}): DeadLetterRef {
   const death = message.deadLetters[0]!
-  return { deadLetterQueue: queue, queue: death.queue, id: message.id, isParent: death.child !== undefined }
+  return { deadLetterQueue: queue, queue: death.queue, id: message.id, failedByChild: death.child !== undefined }
 }
 
 /** The text in which a search for an error looks, such as `RangeError: too large`. */
@@ -35,14 +42,14 @@ export function errorTextOf({ errorName, error }: Pick<DeadLetter, 'errorName' |
 /** Keeps the order of `letters`, but returns children first, since a parent that returns before them fails again. */
 export async function stepsToRedrive(
   client: Client,
-  letters: readonly Letter[],
+  letters: readonly DeadLetterRef[],
   target: Pick<RedriveOptions, 'to' | 'onChildFailure'> = {},
 ): Promise<Step[]> {
   const heights = await heightsOf(client, letters)
-  const heightOf = ({ id, isParent }: Letter) => heights.get(id) ?? Number(isParent)
+  const heightOf = ({ id, failedByChild }: DeadLetterRef) => heights.get(id) ?? Number(failedByChild)
   const sorted = [...letters].sort((a, b) => heightOf(a) - heightOf(b))
   // The origin tells apart the copies of a message that has failed in several queues.
-  return byKey(sorted, (letter) => JSON.stringify([heightOf(letter), letter.deadLetterQueue, letter.queue])).map(
+  return groupsOf(sorted, (letter) => JSON.stringify([heightOf(letter), letter.deadLetterQueue, letter.queue])).map(
     (batch) => (options) =>
       client
         .queue(batch[0]!.deadLetterQueue)
@@ -50,17 +57,23 @@ export async function stepsToRedrive(
   )
 }
 
-export function stepsToDelete(client: Client, letters: readonly Letter[]): Step[] {
-  return byKey(letters, (_, i) => Math.floor(i / CONCURRENT_CALLS)).map((batch) => async (options) => {
+export function stepsToDelete(client: Client, letters: readonly DeadLetterRef[]): Step[] {
+  return groupsOf(letters, (_, i) => Math.floor(i / CONCURRENT_CALLS)).map((batch) => async (options) => {
     const removals = batch.map(({ deadLetterQueue, queue: origin, id }) =>
       client.queue(deadLetterQueue).remove(id, { origin, signal: options?.signal }),
     )
-    return (await Promise.all(removals)).filter(Boolean).length
+    const results = await Promise.allSettled(removals)
+    const deleted = results.filter((each) => each.status === 'fulfilled' && each.value).length
+    const errors = results.flatMap((each): MeshError[] => (each.status === 'rejected' ? [each.reason] : []))
+    const error = errors.find(({ outcome }) => outcome === 'unknown') ?? errors[0]
+    if (error === undefined) return deleted
+    if (deleted === 0 || error.outcome === 'unknown') throw error
+    throw new MeshError(error.code, `only some were deleted: ${error.message}`, { outcome: 'applied', cause: error })
   })
 }
 
 /** For the jobs in the flows of these parents: how many levels of descendants each has. */
-async function heightsOf(client: Client, letters: readonly Letter[]): Promise<Map<string, number>> {
+async function heightsOf(client: Client, letters: readonly DeadLetterRef[]): Promise<Map<string, number>> {
   const heights = new Map<string, number>()
   const measure = ({ id, children }: FlowStatus): number => {
     heights.set(
@@ -69,9 +82,9 @@ async function heightsOf(client: Client, letters: readonly Letter[]): Promise<Ma
     )
     return heights.get(id)!
   }
-  for (const { id, queue, isParent } of letters) {
+  for (const { id, queue, failedByChild } of letters) {
     const root =
-      isParent &&
+      failedByChild &&
       !heights.has(id) &&
       (await client
         .queue(queue)
@@ -82,13 +95,4 @@ async function heightsOf(client: Client, letters: readonly Letter[]): Promise<Ma
     if (root) measure(root)
   }
   return heights
-}
-
-export function byKey<T>(items: readonly T[], keyOf: (item: T, i: number) => unknown): T[][] {
-  const groups = new Map<unknown, T[]>()
-  for (const [i, item] of items.entries()) {
-    const key = keyOf(item, i)
-    groups.get(key)?.push(item) ?? groups.set(key, [item])
-  }
-  return [...groups.values()]
 }

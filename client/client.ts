@@ -24,7 +24,11 @@ import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishB
 import type { PubAck } from './publish/pending-items.ts'
 import type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 import type { PublishOptions } from './publish/publish-options.ts'
-import { countDeadLetters, type LocatedDeadLetterCount } from './queue/dead-letter-counts.ts'
+import {
+  countDeadLetters,
+  type DeadLetterCountOptions,
+  type LocatedDeadLetterCount,
+} from './queue/dead-letter-counts.ts'
 import { findMessage, type MessageWhereabouts } from './queue/find.ts'
 import { type CheckedFlowJob, type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
 import { Queue } from './queue/queue.ts'
@@ -377,11 +381,11 @@ export class Client implements AsyncDisposable {
 
   /**
    * Counts the dead letters in all queues that the user may see, by dead-letter queue, origin and reason. It takes one
-   * query for each queue with ready messages.
+   * query for each queue that holds some.
    */
-  async deadLetterCounts(options?: CallOptions): Promise<LocatedDeadLetterCount[]> {
-    const signal = rejectUnknown('deadLetterCounts', options)
-    return await countDeadLetters(this.#session, { signal })
+  async deadLetterCounts(options?: DeadLetterCountOptions): Promise<LocatedDeadLetterCount[]> {
+    const signal = rejectUnknown('deadLetterCounts', options, ['origin', 'signal'])
+    return await countDeadLetters(this.#session, { origin: options?.origin, signal })
   }
 
   /**

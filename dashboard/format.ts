@@ -101,3 +101,11 @@ export function relative(at: Date): string {
 export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }
+
+export function dateOf(ms: number | undefined): Date | undefined {
+  return ms === undefined ? undefined : new Date(ms)
+}
+
+export function countOrDash(value: number | undefined): string {
+  return value === undefined ? '–' : count(value)
+}

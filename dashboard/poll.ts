@@ -13,10 +13,13 @@ export interface Polled<T> {
 }
 
 export interface Staleness {
-  /** When the oldest of the outdated results arrived. Undefined if there was none yet. */
+  /** When the first request that went unanswered had its last result. Undefined if it had none yet. */
   readonly since: Date | undefined
   readonly cause: MeshError
 }
+
+/** A long read may `report` its result so far, which counts as an answer. */
+type Load<T> = (signal: AbortSignal, report: (value: T) => void) => Promise<T>
 
 export const SECOND = 1_000
 /** As an interval: the result stays once it has arrived. */
@@ -29,6 +32,7 @@ const RETRY_MS = 500
 
 const polls = new Set<Poll<unknown>>()
 const changes = new EventTarget()
+let staleness: Staleness | undefined
 
 /** Repeats all requests of the page at once, after an action or a change of the connection. */
 export function refreshPage(): void {
@@ -36,12 +40,12 @@ export function refreshPage(): void {
 }
 
 /** Calls `load` periodically and returns its latest result. A change of `key` aborts the call, and starts another. */
-export function usePoll<T>(load: (signal: AbortSignal) => Promise<T>, everyMs: number, key = ''): Polled<T> {
+export function usePoll<T>(load: Load<T>, everyMs: number, key = ''): Polled<T> {
   const [answer, setAnswer] = useState<Polled<T>>({})
   const latest = useRef(load)
   latest.current = load
   useEffect(() => {
-    const poll = new Poll((signal) => latest.current(signal), everyMs, setAnswer)
+    const poll = new Poll<T>((signal, report) => latest.current(signal, report), everyMs, setAnswer)
     return () => poll.end()
   }, [key, everyMs])
   return answer
@@ -49,13 +53,17 @@ export function usePoll<T>(load: (signal: AbortSignal) => Promise<T>, everyMs: n
 
 /** Undefined while all requests of the page are answered. */
 export function useStaleness(): Staleness | undefined {
-  const [staleness, setStaleness] = useState(pageStaleness)
+  const [current, setCurrent] = useState(pageStaleness)
   useEffect(() => {
-    const follow = () => setStaleness(pageStaleness())
+    const follow = () => setCurrent(pageStaleness())
     follow()
     changes.addEventListener('change', follow)
     return () => changes.removeEventListener('change', follow)
   }, [])
+  return current
+}
+
+export function pageStaleness(): Staleness | undefined {
   return staleness
 }
 
@@ -64,18 +72,12 @@ export function isUnanswered(error: unknown): error is MeshError {
   return error instanceof MeshError && (error.retryable || error.outcome === 'unknown' || error.code === 'Aborted')
 }
 
-export function throttled(everyMs: number, costMs: number): number {
+function throttled(everyMs: number, costMs: number): number {
   return Math.min(STRETCH_MAX * everyMs, Math.max(everyMs, THROTTLE_FACTOR * costMs))
 }
 
-function pageStaleness(): Staleness | undefined {
-  const timeOf = ({ since }: Staleness) => since?.getTime() ?? Number.MAX_SAFE_INTEGER
-  return [...polls].flatMap(({ staleness }) => staleness ?? []).sort((a, b) => timeOf(a) - timeOf(b))[0]
-}
-
-class Poll<T> {
-  staleness: Staleness | undefined
-  readonly #load: (signal: AbortSignal) => Promise<T>
+export class Poll<T> {
+  readonly #load: Load<T>
   readonly #everyMs: number
   readonly #update: (answer: Polled<T>) => void
   readonly #stop = new AbortController()
@@ -83,9 +85,11 @@ class Poll<T> {
   #answeredAt: Date | undefined
   #lastDurationMs = 0
   #isLoading = false
+  #isStale = false
+  #isDone = false
   #isWantedAgain = false
 
-  constructor(load: (signal: AbortSignal) => Promise<T>, everyMs: number, update: (answer: Polled<T>) => void) {
+  constructor(load: Load<T>, everyMs: number, update: (answer: Polled<T>) => void) {
     this.#load = load
     this.#everyMs = everyMs
     this.#update = update
@@ -96,7 +100,7 @@ class Poll<T> {
 
   run(): void {
     clearTimeout(this.#timer)
-    if (document.hidden || (this.#everyMs === ONCE && this.#answeredAt !== undefined)) return
+    if (document.hidden || this.#isDone) return
     if (this.#isLoading) this.#isWantedAgain = true
     else void this.#run()
   }
@@ -105,30 +109,42 @@ class Poll<T> {
     this.#stop.abort()
     clearTimeout(this.#timer)
     polls.delete(this as Poll<unknown>)
-    this.#setStaleness(undefined)
+    this.#setStale(undefined)
   }
 
   async #run(): Promise<void> {
     this.#isLoading = true
-    const startMs = performance.now()
-    const answer: Polled<T> = await this.#load(this.#stop.signal).then(
+    const [startMs, startedAt] = [performance.now(), Date.now()]
+    const answer: Polled<T> = await this.#load(this.#stop.signal, (value) => this.#show({ value })).then(
       (value) => ({ value }),
       (error: Error) => ({ error }),
     )
     this.#isLoading = false
     if (this.#stop.signal.aborted) return
-    if (isUnanswered(answer.error)) {
-      this.#setStaleness({ since: this.#answeredAt, cause: answer.error })
-      return this.#runIn(RETRY_MS)
-    }
-    this.#answeredAt = new Date()
-    this.#update(answer)
-    this.#setStaleness(undefined)
-    // A single slow request has waited for a reconnect or a stall. Only two in a row show that the work is costly.
     const durationMs = performance.now() - startMs
+    if (isUnanswered(answer.error)) {
+      this.#setStale(answer.error)
+      // If the node has answered others meanwhile, this request may fail for its cost, and must not come more often.
+      const othersAnswered = [...polls].some((poll) => poll !== this && Number(poll.#answeredAt) > startedAt)
+      const everyMs = this.#everyMs === ONCE ? SECOND : this.#everyMs
+      return this.#runIn(othersAnswered ? throttled(everyMs, durationMs) : RETRY_MS)
+    }
+    this.#isDone = this.#everyMs === ONCE
+    this.#show(answer)
+    // A single slow request has waited for a reconnect or a stall. Only two in a row show that the work is costly.
     const costMs = Math.min(durationMs, this.#lastDurationMs)
     this.#lastDurationMs = durationMs
-    if (this.#everyMs !== ONCE) this.#runIn(throttled(this.#everyMs, costMs))
+    if (!this.#isDone) this.#runIn(throttled(this.#everyMs, costMs))
+  }
+
+  #show(answer: Polled<T>): void {
+    if (this.#stop.signal.aborted) return
+    this.#answeredAt = new Date()
+    this.#update(answer)
+    if (!this.#isStale) return
+    this.#setStale(undefined)
+    // The outage may be over, and results with long intervals may be from before it.
+    for (const poll of polls) if (poll !== this) poll.run()
   }
 
   #runIn(delayMs: number): void {
@@ -136,11 +152,10 @@ class Poll<T> {
     this.#isWantedAgain = false
   }
 
-  #setStaleness(staleness: Staleness | undefined): void {
-    if (staleness === this.staleness) return
-    this.staleness = staleness
+  #setStale(cause: MeshError | undefined): void {
+    this.#isStale = cause !== undefined
+    if (cause !== undefined) staleness = { since: staleness?.since ?? this.#answeredAt, cause }
+    else if (![...polls].some((poll) => poll.#isStale)) staleness = undefined
     changes.dispatchEvent(new Event('change'))
-    // Results with long intervals may be from before the outage too.
-    if (!this.#stop.signal.aborted && staleness === undefined && pageStaleness() === undefined) refreshPage()
   }
 }

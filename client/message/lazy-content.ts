@@ -6,6 +6,7 @@
 import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { decodeTyped } from '../../wire/message/content-type.ts'
+import { type KafkaFields, kafkaFieldsOf } from '../../wire/message/kafka-properties.ts'
 import { decodeBody, decodeMessage, type Headers, type MessageProperties } from '../../wire/message/message.ts'
 import { Tag } from '../../wire/values/tokens.ts'
 import { type StandardSchema, type ValidationResult, validateBody } from './schema.ts'
@@ -82,9 +83,11 @@ export abstract class LazyContent {
     return typeof ms === 'number' ? new Date(ms) : undefined
   }
 
-  /** A property that only an adapter sets. */
-  protected adapterProperty(name: string): unknown {
-    return (this.#read().properties as Readonly<Record<string, unknown>> | undefined)?.[name]
+  get kafka(): KafkaFields | undefined {
+    if (!this.areHeadersReadable) return undefined
+    const { body, properties } = this.#read()
+    const fields = kafkaFieldsOf((properties as { kafka?: unknown } | undefined)?.kafka, this.timestamp.getTime())
+    return fields && body[0] === Tag.nil ? { ...fields, isTombstone: true } : fields
   }
 
   /** Whether `headers` and the other properties can be decoded. The body stays encoded. */
@@ -94,11 +97,6 @@ export abstract class LazyContent {
     } catch {
       return false
     }
-  }
-
-  /** Whether the publisher has sent null, as opposed to bytes that their content type decodes to null. */
-  protected get isSentAsNull(): boolean {
-    return this.#read().body[0] === Tag.nil
   }
 
   /** The decoding or validation error of the message, if any. Reading this decodes the whole message. */

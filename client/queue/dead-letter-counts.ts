@@ -11,6 +11,7 @@ import type { QueueFigures } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { readAllPages } from '../request/all-pages.ts'
 import type { Session } from '../session.ts'
+import { type DeadLetterFilter, readFilter } from './peek.ts'
 
 /** One result of `client.deadLetterCounts`: the number of dead letters in one queue with one origin and one reason. */
 export interface LocatedDeadLetterCount extends DeadLetterCount {
@@ -18,12 +19,18 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
   readonly deadLetterQueue: string
 }
 
+/** Options of `client.deadLetterCounts`. */
+export interface DeadLetterCountOptions extends CallOptions, Pick<DeadLetterFilter, 'origin'> {}
+
 const CONCURRENT_QUERIES_MAX = 16
 const PAGE_ROWS = 500
 
-export async function countDeadLetters(session: Session, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
+export async function countDeadLetters(
+  session: Session,
+  { origin, ...options }: DeadLetterCountOptions,
+): Promise<LocatedDeadLetterCount[]> {
   const holders = session.machineVersion.isInForce(featureVersions.deadLetterQueues)
-    ? await session.requests.query('deadLetterQueues', { consistent: true }, options)
+    ? await session.requests.query('deadLetterQueues', { ...readFilter({ origin }), consistent: true }, options)
     : await possibleHolders(session, options)
   const names = [...new Set([DEAD_LETTERS, ...holders.sort()])]
   const counts: LocatedDeadLetterCount[] = []
@@ -33,7 +40,7 @@ export async function countDeadLetters(session: Session, options: CallOptions): 
       .map((name) => deadLetterCountsIn(session, name, options))
     for (const found of await Promise.all(queries)) for (const count of found) counts.push(count)
   }
-  return counts
+  return origin === undefined ? counts : counts.filter(({ queue }) => queue === origin)
 }
 
 export async function deadLetterCountsIn(

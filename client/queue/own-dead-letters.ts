@@ -38,7 +38,7 @@ export async function changeDeadLetters(
     return count
   }
   if (origin !== undefined) throw new MeshError('Validation', `${call} takes own or origin, not both`)
-  const counts = await countDeadLetters(session, { signal })
+  const counts = await countDeadLetters(session, { origin: queue, signal })
   const holders = new Set(counts.filter(isFrom(queue, options)).map(({ deadLetterQueue }) => deadLetterQueue))
   // Without dead letters, report a wrong name or a missing permission. A deleted queue may still have dead letters.
   if (holders.size === 0) await session.requests.query('queue', { name: queue, consistent: true }, { signal })

@@ -4,6 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { type DeathReason, deathReasons } from '../../wire/frames/deliver.ts'
 import { defaults } from '../../wire/limits.ts'
 import { allDeadLetterRecords } from '../../wire/message/dead-letter-history.ts'
+import type { KafkaFields } from '../../wire/message/kafka-properties.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import type { PeekedMessage } from '../../wire/model/queued-message.ts'
 import { integer } from '../base/option-values.ts'
@@ -54,6 +55,8 @@ export type StoredMessage<T = unknown> = Pick<
 > & {
   /** The `dedupId` with which the message was published. Streams do not keep it for their groups. */
   readonly dedupId?: string | undefined
+  /** If a Kafka producer has written the message: the timestamp, the binary key and all headers of its record. */
+  readonly kafka?: KafkaFields | undefined
 }
 
 /** One message as the node sends it in its response to `queue.peek`. */

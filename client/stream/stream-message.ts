@@ -1,7 +1,7 @@
 /** The messages that readers of a stream get. */
 
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
-import { type KafkaFields, kafkaFieldsOf } from '../../wire/message/kafka-properties.ts'
+import type { KafkaFields } from '../../wire/message/kafka-properties.ts'
 import type { StreamPage } from '../../wire/model/stream.ts'
 import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
 import { encodeChecked } from '../message/encode.ts'
@@ -75,11 +75,6 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
 
   get deadLetters(): readonly DeadLetter[] | undefined {
     return this.#row.deaths && deadLettersOf(this.#row.deaths, this.#context.idPrefix)
-  }
-
-  get kafka(): KafkaFields | undefined {
-    const fields = this.areHeadersReadable ? kafkaFieldsOf(this.adapterProperty('kafka'), this.#row.wallMs) : undefined
-    return fields && this.isSentAsNull ? { ...fields, isTombstone: true } : fields
   }
 
   get timestamp(): Date {

@@ -4,11 +4,14 @@ import type { Client } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import type { ExchangeBinding } from '../../wire/frames/control.ts'
 import { headersText } from '../../wire/message/header-text.ts'
-import type { ExchangeTarget } from '../../wire/model/exchange.ts'
-import { Action } from '../parts/action.tsx'
+import { type ExchangeTarget, TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { LinesField, pairsIn, SelectField, TextField } from '../parts/fields.tsx'
 import { useMay } from '../permissions.ts'
 import { useClient } from '../session.ts'
+
+export const BINDING_EXISTS = 'the binding exists already'
+export const BINDING_GONE = 'the binding is already gone'
 
 export function BindingCondition({ binding }: { readonly binding: Pick<ExchangeBinding, 'key' | 'arguments'> }) {
   return (
@@ -28,7 +31,7 @@ const destinations = [
 ] as const
 
 export function Bind(props: BindProps) {
-  const raw = RawClient.of(useClient())
+  const client = useClient()
   const bind = async (values: FormData) => {
     const other = String(values.get('other'))
     const ends =
@@ -37,7 +40,9 @@ export function Bind(props: BindProps) {
         : { exchange: props.exchange, [String(values.get('type'))]: other }
     const pairs = pairsIn(values, 'arguments')
     const key = String(values.get('key'))
-    await raw.command({ type: 'bindExchange', ...ends, key, ...(pairs && { arguments: headersText(pairs) }) })
+    const binding = { ...ends, key, ...(pairs && { arguments: headersText(pairs) }) }
+    refuseIf((await stateOf(client, binding)) === 'active', BINDING_EXISTS)
+    await RawClient.of(client).command({ type: 'bindExchange', ...binding })
     return 'The binding is added.'
   }
   return (
@@ -67,27 +72,32 @@ export function Bind(props: BindProps) {
   )
 }
 
-export const BINDING_GONE = 'Nothing has changed: the binding was already gone.'
-
-/** A user may see a queue's bindings without their exchanges, so an exchange that is not listed proves nothing. */
-async function exists(
-  { admin }: Client,
-  { exchange, queue, toExchange, key, arguments: values }: ExchangeBinding,
-): Promise<boolean> {
-  const listed = (await admin.exchanges()).find((each) => each.exchange === exchange)
+/** Undefined if the exchange is not listed, since a user may see a queue's bindings without their exchanges. */
+async function stateOf(client: Client, binding: ExchangeBinding): Promise<'active' | 'suspended' | 'gone' | undefined> {
+  const { exchange, queue, toExchange, key, arguments: values } = binding
+  if (exchange === TOPICS_EXCHANGE && queue !== undefined && values === undefined) {
+    // Such a binding is stored as one to topics. The command reports why a queue cannot be read.
+    const stats = await client
+      .queue(queue)
+      .stats({ consistent: true })
+      .catch(() => undefined)
+    if (stats?.bindings.includes(key)) return 'active'
+  }
+  const listed = (await client.admin.exchanges()).find((each) => each.exchange === exchange)
   const isSame = (each: ExchangeTarget) =>
     (each.queue ?? each.stream) === queue &&
     each.toExchange === toExchange &&
     each.key === key &&
     each.arguments === values
-  return listed?.bindings.some(isSame) ?? true
+  const found = listed?.bindings.find(isSame)
+  return listed && (found === undefined ? 'gone' : found.suspended ? 'suspended' : 'active')
 }
 
 export function Unbind({ binding }: { readonly binding: ExchangeBinding }) {
   const client = useClient()
   const destination = binding.queue ?? binding.toExchange
   const unbind = async () => {
-    if (!(await exists(client, binding))) return BINDING_GONE
+    refuseIf((await stateOf(client, binding)) === 'gone', BINDING_GONE)
     await RawClient.of(client).command({ type: 'unbindExchange', ...binding })
     return 'The binding is removed.'
   }

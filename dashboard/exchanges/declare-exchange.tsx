@@ -1,7 +1,7 @@
 /** The action that declares an exchange. */
 import { RawClient } from '../../client/raw/index.ts'
 import { type ExchangeKind, exchangeKinds } from '../../wire/model/exchange.ts'
-import { Action } from '../parts/action.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { CheckField, MoreFields, SelectField, TextField, textIn } from '../parts/fields.tsx'
 import { fullNameIn, NameFields, useVirtualHosts } from '../parts/virtual-host.tsx'
 import { useMay } from '../permissions.ts'
@@ -15,8 +15,8 @@ export function DeclareExchange() {
     const exchange = fullNameIn(values)
     const alternate = textIn(values, 'alternate')
     const hashHeader = textIn(values, 'hashHeader')
-    if ((await client.admin.exchanges()).some((each) => each.exchange === exchange))
-      throw new Error(`The exchange ${exchange} exists already.`)
+    const exists = (await client.admin.exchanges()).some((each) => each.exchange === exchange)
+    refuseIf(exists, `the exchange ${exchange} exists already`)
     await RawClient.of(client).command({
       type: 'declareExchange',
       exchange,

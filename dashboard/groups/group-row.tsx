@@ -1,10 +1,10 @@
 /** A row in a list of groups. */
 import type { GroupSummary } from '../../client/browser.ts'
-import { count } from '../format.ts'
+import { count, countOrDash, dateOf } from '../format.ts'
 import { BadgeList } from '../parts/badge-list.tsx'
 import type { Column } from '../parts/list.tsx'
 import { Time } from '../parts/time.tsx'
-import { badgesOf, countOrDash, dateOf, groupLink, lagText, streamLink } from './group-text.ts'
+import { badgesOf, groupLink, lagText, streamLink } from './group-text.ts'
 
 export function groupColumns(showsStream: boolean): Column[] {
   return [

@@ -1,11 +1,11 @@
 /** The tables on the page of a group. */
 import type { GroupDetails, GroupKind, GroupPartition } from '../../client/browser.ts'
-import { count, counted, duration } from '../format.ts'
+import { count, counted, countOrDash, dateOf, duration } from '../format.ts'
 import { type Column, List, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Nothing } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
 import { linkTo, type Route } from '../route.ts'
-import { countOrDash, dateOf, isStalled, streamLink } from './group-text.ts'
+import { isStalled, streamLink } from './group-text.ts'
 
 interface Props {
   readonly group: GroupDetails

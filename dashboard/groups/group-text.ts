@@ -25,8 +25,8 @@ export function isStalled({ stalledMs = 0 }: Pick<GroupSummary, 'stalledMs'>): b
   return stalledMs >= STALLED_MS
 }
 
-export function stallText({ kind, lag, inFlight, members, condition, stalledMs }: GroupSummary): string {
-  const backlog = `${counted(lag, 'message')} behind${inFlight ? `, ${count(inFlight)} in flight` : ''}`
+export function stallText({ kind, lag, uncommitted, inFlight, members, condition, stalledMs }: GroupSummary): string {
+  const backlog = `${uncommitted ? 'At least ' : ''}${counted(lag, 'message')} behind${inFlight ? `, ${count(inFlight)} in flight` : ''}`
   const symptom = kind === 'kafka' ? 'at least one partition has not advanced' : 'none acknowledged'
   const cause = condition
     ? conditions[condition].title
@@ -54,12 +54,4 @@ export function lagText({ lag, uncommitted }: GroupSummary): string {
 
 export function streamLink({ stream, inMemory }: GroupSummary, params?: Params): string {
   return linkTo(inMemory ? 'redis' : 'streams', stream, params)
-}
-
-export function dateOf(ms: number | undefined): Date | undefined {
-  return ms === undefined ? undefined : new Date(ms)
-}
-
-export function countOrDash(value: number | undefined): string {
-  return value === undefined ? '–' : count(value)
 }

@@ -1,6 +1,6 @@
 /** Formats the body and the headers of a message as text. */
 
-import type { StoredMessage, StreamMessage } from '../../client/browser.ts'
+import type { StoredMessage } from '../../client/browser.ts'
 import { mayLoseDigits } from '../../wire/values/json-digits.ts'
 import { counted } from '../format.ts'
 
@@ -9,8 +9,9 @@ const CHARS_MAX = 20_000
 const BYTES_SHOWN = 256
 /** A row of a list shows this much of a body. */
 const PREVIEW_CHARS = 200
+const UNPRINTABLE = /\uFFFD|[^\P{Control}\t\r\n]/u
 
-type Content = Pick<StoredMessage, 'body' | 'raw' | 'contentType'> & Pick<StreamMessage, 'kafka'>
+type Content = Pick<StoredMessage, 'body' | 'raw' | 'contentType' | 'kafka'>
 
 export function bodyText(message: Content): string {
   const text = textOf(message, 2)
@@ -51,6 +52,15 @@ export function textOf(message: Content, indent: number): string {
   }
 }
 
+/** Whether the body is bytes that are shown in hex. */
+export function isBinary(message: Content): boolean {
+  try {
+    return message.body instanceof Uint8Array && UNPRINTABLE.test(new TextDecoder().decode(message.body))
+  } catch {
+    return false
+  }
+}
+
 /** A replacer for `JSON.stringify` that converts BigInts, bytes, Maps and Sets, which JSON cannot represent. */
 function plain(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}n`
@@ -63,7 +73,7 @@ function plain(_: string, value: unknown): unknown {
 /** Bytes that are printable UTF-8 are shown as text, since many AMQP clients name no content type. */
 function bytesText(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes)
-  if (!/\uFFFD|[^\P{Control}\t\r\n]/u.test(text)) return text
+  if (!UNPRINTABLE.test(text)) return text
   const shown = [...bytes.subarray(0, BYTES_SHOWN)].map((byte) => byte.toString(16).padStart(2, '0')).join(' ')
   return `${counted(bytes.length, 'byte')}: ${shown}${bytes.length > BYTES_SHOWN ? ' …' : ''}`
 }

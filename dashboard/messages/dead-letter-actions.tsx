@@ -1,13 +1,13 @@
 /** The buttons that redrive or delete many dead letters: whole groups by origin and reason, or chosen ones. */
 import type { Client, LocatedDeadLetterCount } from '../../client/browser.ts'
 import {
-  byKey,
-  type Letter,
-  letterOf,
+  type DeadLetterRef,
+  deadLetterRefOf,
   type Step,
   stepsToDelete,
   stepsToRedrive,
 } from '../../client/chosen-dead-letters.ts'
+import { groupsOf } from '../../wire/collections/groups-of.ts'
 import { count, counted } from '../format.ts'
 import { unlessNotFound } from '../not-found.ts'
 import { Action, failAfter } from '../parts/action.tsx'
@@ -16,7 +16,9 @@ import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 import { readDeadLetters } from './dead-letter-pages.ts'
 
-export type Choice = { readonly groups: readonly LocatedDeadLetterCount[] } | { readonly letters: readonly Letter[] }
+export type Choice =
+  | { readonly groups: readonly LocatedDeadLetterCount[] }
+  | { readonly letters: readonly DeadLetterRef[] }
 
 /** The most queues of origin that a dialog looks up. */
 const ORIGINS_CHECKED_MAX = 50
@@ -106,12 +108,15 @@ async function runSteps(steps: readonly Step[], verb: string): Promise<number> {
 async function redriveSteps(client: Client, choice: Choice): Promise<Step[]> {
   if ('letters' in choice) return await stepsToRedrive(client, choice.letters.toReversed())
   const { groups } = choice
-  const [holders, origins] = [byKey(groups, (group) => group.deadLetterQueue), byKey(groups, (group) => group.queue)]
+  const [holders, origins] = [
+    groupsOf(groups, (group) => group.deadLetterQueue),
+    groupsOf(groups, (group) => group.queue),
+  ]
   if (holders.length > 1 && origins.length > 1) {
     // A flow may be spread over the dead-letter queues, and only a list tells in which order its jobs must return.
     const sources = groups.map(({ deadLetterQueue: queue, queue: origin, reason }) => ({ queue, origin, reason }))
-    const letters: Letter[] = []
-    for await (const row of readDeadLetters(client, sources)) letters.push(letterOf(row))
+    const letters: DeadLetterRef[] = []
+    for await (const row of readDeadLetters(client, sources)) letters.push(deadLetterRefOf(row))
     return await redriveSteps(client, { letters })
   }
   // One redrive for all origins lets the cluster return each flow as a whole.

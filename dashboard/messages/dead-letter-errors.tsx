@@ -1,11 +1,12 @@
 /** Counts the dead letters that match a search by their errors, and offers to redrive all with one error. */
 
-import { useMemo, useRef, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import type { Client, DeadLetter } from '../../client/browser.ts'
-import { byKey, errorTextOf, type Letter, letterOf } from '../../client/chosen-dead-letters.ts'
-import { count, counted } from '../format.ts'
+import { type DeadLetterRef, deadLetterRefOf, errorTextOf } from '../../client/chosen-dead-letters.ts'
+import { groupsOf } from '../../wire/collections/groups-of.ts'
+import { clock, count, counted } from '../format.ts'
 import { type Column, Table } from '../parts/list.tsx'
-import { SECOND, usePoll } from '../poll.ts'
+import { ONCE, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 import type { DeadLetterViewProps } from './dead-letter-messages.tsx'
 import { isMatch, readDeadLetters, type Source } from './dead-letter-pages.ts'
@@ -25,42 +26,46 @@ const columns: readonly Column[] = [
 ]
 
 interface Count {
-  readonly matches: readonly (Letter & { readonly error: string })[]
+  readonly matches: readonly (DeadLetterRef & { readonly error: string })[]
   readonly read: number
   readonly isComplete: boolean
 }
 
 /** Give the component a new Preact `key` when the search or the filter changes. */
-export function DeadLetterErrors({ sources, search, revision, actions }: DeadLetterViewProps) {
+export function DeadLetterErrors({ sources, search, actions }: Omit<DeadLetterViewProps, 'revision'>) {
   const client = useClient()
-  const [readsAll, setReadsAll] = useState(false)
-  const last = useRef<(Count & { readonly revision: string; readonly readsAll: boolean }) | undefined>(undefined)
-  const load = async (signal: AbortSignal) => {
-    if (last.current?.revision !== revision || last.current.readsAll !== readsAll)
-      last.current = { revision, readsAll, ...(await countMatches(client, sources, search, readsAll, signal)) }
-    return last.current
-  }
+  // A count downloads the messages, and during an incident they always change. So it is repeated only on request.
+  const [request, setRequest] = useState({ turn: 0, readsAll: false })
+  const load = async (signal: AbortSignal) => ({
+    request,
+    at: new Date(),
+    ...(await countMatches(client, sources, search, request.readsAll, signal)),
+  })
   // The list of messages shows the errors, since it reads the same queues.
-  const { value, error } = usePoll(load, 2 * SECOND, `${readsAll}`)
+  const { value, error } = usePoll(load, ONCE, `${request.turn}`)
   const groups = useMemo(() => byError(value?.matches ?? []), [value])
   if (value === undefined) return error === undefined ? <p class="quiet">Counting…</p> : null
-  const { matches, read, isComplete } = value
+  const { matches, read, isComplete, at } = value
+  const countButton = (label: string, readsAll: boolean) => (
+    <button
+      type="button"
+      disabled={value.request !== request}
+      onClick={() => setRequest({ turn: request.turn + 1, readsAll })}
+    >
+      {label}
+    </button>
+  )
   return (
     <section aria-label="Errors">
-      {(search !== '' || !isComplete) && (
-        <p class="buttons">
-          <span>
-            {search === '' ? 'Counted' : `Found ${count(matches.length)} in`} {isComplete ? '' : 'the newest '}
-            {counted(read, 'message')}.
-          </span>
-          {!isComplete && (
-            <button type="button" disabled={readsAll} onClick={() => setReadsAll(true)}>
-              {readsAll ? 'Counting…' : 'Count all'}
-            </button>
-          )}
-          {search !== '' && matches.length > 0 && actions(matches, `${count(matches.length)} found`, search)}
-        </p>
-      )}
+      <p class="buttons">
+        <span>
+          {search === '' ? 'Counted' : `Found ${count(matches.length)} in`} {isComplete ? '' : 'the newest '}
+          {counted(read, 'message')}. {value.request === request ? `As of ${clock(at)}.` : 'Counting…'}
+        </span>
+        {countButton('Count again', request.readsAll)}
+        {!isComplete && countButton('Count all', true)}
+        {search !== '' && matches.length > 0 && actions(matches, `${count(matches.length)} found`, search)}
+      </p>
       <Table columns={columns}>
         {groups.slice(0, ERRORS_SHOWN).map((group) => (
           <tr key={group[0]!.error}>
@@ -89,7 +94,7 @@ async function countMatches(
   for await (const row of readDeadLetters(client, sources, signal)) {
     if (!readsAll && (read === MESSAGES_MAX || bytes >= BYTES_MAX)) return { matches, read, isComplete: false }
     const death = deathOf(row.message)
-    if (death !== undefined && isMatch(row, search)) matches.push({ ...letterOf(row), error: errorOf(death) })
+    if (death !== undefined && isMatch(row, search)) matches.push({ ...deadLetterRefOf(row), error: errorOf(death) })
     bytes += sizeOf(row.message)
     read++
   }
@@ -103,9 +108,9 @@ function errorOf({ errorName, error, reason }: DeadLetter): string {
 /** The largest group first. Errors that differ only in numbers and ids are merged if they are too many to show. */
 function byError(matches: Count['matches']): Count['matches'][] {
   const masked = (error: string) => error.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? '#' : word))
-  return byKey(matches, ({ error }) => masked(error))
+  return groupsOf(matches, ({ error }) => masked(error))
     .flatMap((alike) => {
-      const exact = byKey(alike, ({ error }) => error)
+      const exact = groupsOf(alike, ({ error }) => error)
       const error = masked(alike[0]!.error)
       return exact.length <= ERRORS_SHOWN ? exact : [alike.map((each) => ({ ...each, error }))]
     })

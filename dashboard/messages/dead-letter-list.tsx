@@ -1,11 +1,9 @@
 /** Dead letters: their numbers by origin and reason with buttons to redrive them, and then the messages. */
 
 import { useState } from 'preact/hooks'
-import type { Client, LocatedDeadLetterCount } from '../../client/browser.ts'
-import type { Letter } from '../../client/chosen-dead-letters.ts'
-import { RawClient } from '../../client/raw/index.ts'
+import type { LocatedDeadLetterCount } from '../../client/browser.ts'
+import type { DeadLetterRef } from '../../client/chosen-dead-letters.ts'
 import { count } from '../format.ts'
-import { unlessNotFound } from '../not-found.ts'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { useProtection } from '../parts/protection.tsx'
 import { linkTo, type Route } from '../route.ts'
@@ -21,16 +19,6 @@ const columns: readonly Column[] = [
   { label: 'Messages', isNumber: true },
   { label: '', isNumber: true },
 ]
-
-/** Counts the dead letters from this queue. They stay where they are when its setting `deadLetter` changes. */
-export async function deadLettersFrom(client: Client, origin: string): Promise<LocatedDeadLetterCount[]> {
-  const holders = await RawClient.of(client).query('deadLetterQueues', { origin, consistent: true })
-  const lists = holders.map(async (deadLetterQueue) => {
-    const rows = (await unlessNotFound(client.queue(deadLetterQueue).deadLetterCounts())) ?? []
-    return rows.filter((row) => row.queue === origin).map((row) => ({ ...row, deadLetterQueue }))
-  })
-  return (await Promise.all(lists)).flat()
-}
 
 interface DeadLetterListProps {
   /** The route of the page. Its parameters `in`, `origin`, `reason` and `search` choose which messages are shown. */
@@ -65,7 +53,8 @@ export function DeadLetterList({ route, counts, origin, holder }: DeadLetterList
     sources,
     search,
     revision: JSON.stringify(counts),
-    actions: (letters: readonly Letter[], subject?: string, about?: string) => actions({ letters }, subject, about),
+    actions: (letters: readonly DeadLetterRef[], subject?: string, about?: string) =>
+      actions({ letters }, subject, about),
   }
   const linkOf = (row: LocatedDeadLetterCount) =>
     linkTo(route.page, route.name, {

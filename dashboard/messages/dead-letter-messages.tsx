@@ -2,13 +2,13 @@
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { type Letter, letterOf } from '../../client/chosen-dead-letters.ts'
+import { type DeadLetterRef, deadLetterRefOf } from '../../client/chosen-dead-letters.ts'
 import { count, counted } from '../format.ts'
 import { type Column, Table } from '../parts/list.tsx'
 import { Failure } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
 import { useMay } from '../permissions.ts'
-import { isUnanswered, SECOND, useStaleness } from '../poll.ts'
+import { ONCE, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 import { type DeadLetterPage, type DeadLetterRow, deadLetterPages, type Source, timeOf } from './dead-letter-pages.ts'
@@ -29,7 +29,7 @@ export interface DeadLetterViewProps {
   /** A value that changes whenever the counts of dead letters change. */
   readonly revision: string
   /** Renders the buttons for these dead letters. */
-  readonly actions: (letters: readonly Letter[], subject?: string, about?: string) => ComponentChildren
+  readonly actions: (letters: readonly DeadLetterRef[], subject?: string, about?: string) => ComponentChildren
 }
 
 /** A row's key includes the origin: a message that failed in several queues has several dead letters with one id. */
@@ -52,11 +52,6 @@ export function DeadLetterMessages({ sources, search, revision, actions }: DeadL
     shownRevision.current = revision
     restart()
   }, [revision, isLive])
-  const isStale = useStaleness() !== undefined
-  useEffect(() => {
-    const timer = isUnanswered(error) ? setTimeout(restart, SECOND) : undefined
-    return () => clearTimeout(timer)
-  }, [error])
   const changed = (rows: readonly DeadLetterRow[]): void => {
     const keys = rows.map(keyOf)
     drop(keys)
@@ -68,7 +63,7 @@ export function DeadLetterMessages({ sources, search, revision, actions }: DeadL
   const isAll = selected.length === selectable.length
   return (
     <div class="messages dead-letters" aria-busy={page.state === 'running' && search === '' && !error}>
-      <Failure error={isStale && isUnanswered(error) ? undefined : error} />
+      <Failure error={error} />
       {search !== '' && !error && (
         <p role="status">
           {`Searched ${counted(page.searched, 'message')}. `}
@@ -84,7 +79,7 @@ export function DeadLetterMessages({ sources, search, revision, actions }: DeadL
           <button type="button" onClick={() => setSelection(isAll ? [] : selectable.map(keyOf))}>
             {isAll ? 'Select none' : 'Select this page'}
           </button>
-          {selected.length > 0 && actions(selected.map(letterOf), `${selected.length} selected`)}
+          {selected.length > 0 && actions(selected.map(deadLetterRefOf), `${selected.length} selected`)}
         </p>
       )}
       <Table columns={columns}>
@@ -135,48 +130,48 @@ export function DeadLetterMessages({ sources, search, revision, actions }: DeadL
   )
 }
 
+type Pages = ReturnType<typeof deadLetterPages>
+
+interface ShownPage extends DeadLetterPage {
+  /** The number of the click or the refresh that has asked for it. */
+  readonly turn: number
+  readonly isFirst: boolean
+  readonly older: Pages
+}
+
 function usePages(sources: readonly Source[], search: string) {
   const client = useClient()
-  const [page, setPage] = useState<DeadLetterPage>({ rows: [], searched: 0, state: 'running' })
-  const [error, setError] = useState<Error>()
-  const [isFirst, setFirst] = useState(true)
+  const [turn, setTurn] = useState(0)
   const [dropped, setDropped] = useState<readonly string[]>([])
-  const reading = useRef<{ pages: AsyncGenerator<DeadLetterPage, void>; stop: AbortController } | undefined>(undefined)
-  const load = async (first: boolean): Promise<void> => {
-    const { pages, stop } = reading.current!
-    setFirst(first)
-    setError(undefined)
-    setPage((last) => ({ ...last, state: 'running' }))
-    try {
-      for (let updates = 0; ; updates++) {
-        const { value } = await pages.next()
-        if (!value || stop.signal.aborted) return
-        if (updates === 0) setDropped([])
-        setPage(value)
-        if (value.state !== 'running') return
-      }
-    } catch (failure) {
-      if (stop.signal.aborted) return
-      setError(failure as Error)
-      setPage((last) => ({ ...last, state: 'ended' }))
+  const continued = useRef<Pages | undefined>(undefined)
+  const load = async (signal: AbortSignal, report: (page: ShownPage) => void): Promise<ShownPage> => {
+    const isFirst = continued.current === undefined
+    const older = continued.current ?? deadLetterPages(client, sources, search)
+    // An error ends the reading, so another try begins at the newest.
+    continued.current = undefined
+    for (;;) {
+      const page = { ...(await older.next()).value!, turn, isFirst, older }
+      if (page.state !== 'running' || signal.aborted) return page
+      report(page)
     }
   }
-  const restart = (): void => {
-    reading.current?.stop.abort()
-    const stop = new AbortController()
-    reading.current = { pages: deadLetterPages(client, sources, search, stop.signal), stop }
-    void load(true)
+  const { value, error } = usePoll(load, ONCE, `${turn}`)
+  useEffect(() => setDropped([]), [value?.turn])
+  const read = (pages?: Pages): void => {
+    continued.current = pages
+    setTurn((last) => last + 1)
   }
-  useEffect(() => {
-    restart()
-    return () => reading.current?.stop.abort()
-  }, [])
+  const page: DeadLetterPage = {
+    rows: value?.rows.filter((row) => !dropped.includes(keyOf(row))) ?? [],
+    searched: value?.searched ?? 0,
+    state: error ? 'ended' : value?.turn === turn ? value.state : 'running',
+  }
   return {
-    page: { ...page, rows: page.rows.filter((row) => !dropped.includes(keyOf(row))) },
+    page,
     error,
-    isFirst,
-    restart,
-    older: () => void load(false),
+    isFirst: value?.isFirst ?? true,
+    restart: () => read(),
+    older: () => read(value?.older),
     /** Hides rows whose messages have left their queue. */
     drop: (keys: readonly string[]) => setDropped((all) => [...all, ...keys]),
   }

@@ -66,10 +66,9 @@ export async function* deadLetterPages(
   client: Client,
   sources: readonly Source[],
   text: string,
-  signal: AbortSignal,
 ): AsyncGenerator<DeadLetterPage, void> {
   let [rows, searched, read, bytes] = [[] as DeadLetterRow[], 0, 0, 0]
-  for await (const row of readDeadLetters(client, sources, signal)) {
+  for await (const row of readDeadLetters(client, sources)) {
     if (rows.length === PAGE_ROWS || read === MESSAGES_MAX || bytes >= BYTES_MAX) {
       yield { rows, searched, state: 'paused' }
       rows = []

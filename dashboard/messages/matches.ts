@@ -1,8 +1,9 @@
 /** Matches messages against a search text, for the searches that run in the browser. */
 import type { StoredMessage } from '../../client/browser.ts'
-import { decodingError, textOf, valueText } from './body-text.ts'
+import { headersOf, keyTexts } from '../../wire/message/record-fields.ts'
+import { decodingError, isBinary, textOf, valueText } from './body-text.ts'
 
-type Searched = Pick<StoredMessage, 'key' | 'headers' | 'body' | 'raw' | 'contentType'>
+type Searched = Pick<StoredMessage, 'key' | 'headers' | 'body' | 'raw' | 'contentType' | 'kafka'>
 
 const JSON_PUNCTUATION = /[{}[\]:,"]/
 const JSON_ESCAPES = /(?:\\(?:u[\da-fA-F]{4}|["\\/bfnrt])){1,1000}/g
@@ -14,12 +15,12 @@ const decoder = new TextDecoder()
 export function contains(message: Searched, text: string, others: readonly (string | undefined)[] = []): boolean {
   const sought = formsOf(text)
   const has = (each = ''): boolean => includesAny(formsOf(each), sought)
-  if (has(message.key) || others.some(has)) return true
+  if ([message.key, ...keyTexts(message, valueText), ...others].some(has)) return true
   if (decodingError(message) !== undefined) return false
-  if (Object.entries(message.headers).some(([name, value]) => has(`${name}: ${valueText(value)}`))) return true
+  if (headersOf(message).some(([name, value]) => has(`${name}: ${valueText(value)}`))) return true
   const body = textOf(message, 0)
   // Binary formats such as Protobuf are shown in hex, but have their strings in UTF-8.
-  if (has(body) || (/^[\d,]+ bytes?: /.test(body) && has(decoder.decode(message.raw)))) return true
+  if (has(body) || (isBinary(message) && has(decoder.decode(message.raw)))) return true
   return JSON_PUNCTUATION.test(text) && includesAny(formsOf(body).map(compact), sought.map(compact))
 }
 

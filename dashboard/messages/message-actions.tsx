@@ -1,6 +1,6 @@
 /** The operator's actions on one message: retry, promote and remove. */
 import type { ListedMessage } from '../../client/browser.ts'
-import { Action } from '../parts/action.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { useMay } from '../permissions.ts'
 import { useClient } from '../session.ts'
 
@@ -22,11 +22,12 @@ export function MessageActions({ queue: name, message, onEnd }: MessageActionsPr
   // A queue can hold dead letters with the same id from several queues. Their origins tell them apart.
   const origin = originOf(message)
   const isParent = state === 'blocked' || message.deadLetters.some(({ child }) => child !== undefined)
-  // Returns an action's result text: `missed` if the message has left its state since the page showed it.
+  // `missed` is the reason if the message has left its state since the page showed it.
   const report = async (call: Promise<boolean | number>, done: string, missed: string) => {
     const wasThere = await call
     onEnd?.(Boolean(wasThere))
-    return wasThere ? done : `Nothing has changed: ${missed}.`
+    refuseIf(!wasThere, missed)
+    return done
   }
   return (
     <>

@@ -3,6 +3,7 @@ import type { Exchange, PubAck, PublishOptions } from '../../client/browser.ts'
 import { encodeChecked } from '../../client/message/encode.ts'
 import { attributesOf } from '../../client/publish/publish-options.ts'
 import { RawClient } from '../../client/raw/index.ts'
+import { DELAY_HEADER, delayIn } from '../../wire/message/delay-header.ts'
 import { headersText } from '../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../wire/model/destination.ts'
 import { checkDestination } from '../../wire/model/name-checks.ts'
@@ -93,12 +94,12 @@ export function PublishToExchange({ exchange: { exchange, delayed } }: { readonl
   )
 }
 
-/** Treats the header `x-delay` as AMQP's publishers expect. Consumers get it negated. */
+/** Treats the header `x-delay` as AMQP's publishers expect. */
 function withDelay(options: PublishOptions): PublishOptions {
-  const delayMs = Math.trunc(Number(options.headers?.['x-delay']))
-  if (!(delayMs > 0)) return options
+  const delayMs = delayIn(options.headers?.[DELAY_HEADER])
+  if (delayMs === undefined) return options
   if (options.delayMs !== undefined) throw new Error('Give either a delay or the header x-delay.')
-  return { ...options, delayMs, headers: { ...options.headers, 'x-delay': -delayMs } }
+  return { ...options, delayMs, headers: { ...options.headers, [DELAY_HEADER]: -delayMs } }
 }
 
 export function published({ id }: PubAck) {

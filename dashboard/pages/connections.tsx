@@ -87,7 +87,11 @@ function Row({ connection }: { readonly connection: Connection }) {
     <tr>
       <td class="name">
         {name === '' ? <span class="quiet">without a name</span> : name}
-        {protocol !== undefined && <div class="quiet">{protocol + from}</div>}
+        {protocol === undefined ? (
+          <div class="bad">may be gone: {node} does not report it</div>
+        ) : (
+          <div class="quiet">{protocol + from}</div>
+        )}
         {isThrottled && (
           <span class="badge warning" title="A quota on its user's rates slows it down">
             throttled
@@ -108,7 +112,8 @@ function Row({ connection }: { readonly connection: Connection }) {
         {session === RawClient.of(client).session ? (
           <span class="quiet">this page</span>
         ) : (
-          may('manage') && (
+          may('manage') &&
+          protocol !== undefined && (
             <Action
               label="Disconnect"
               isDangerous

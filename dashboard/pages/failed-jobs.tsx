@@ -1,6 +1,6 @@
 /** The failed jobs of a BullMQ queue, the newest first. */
 import { RawClient } from '../../client/raw/index.ts'
-import { countOrDash, dateOf } from '../groups/group-text.ts'
+import { countOrDash, dateOf } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'

@@ -1,9 +1,9 @@
 /** One group of any kind in one stream: its lag by partition, its members, its messages in flight, and the seek. */
 
 import type { GroupKind } from '../../client/browser.ts'
-import { count, duration } from '../format.ts'
+import { count, countOrDash, duration } from '../format.ts'
 import { Deliveries, Members, Partitions } from '../groups/group-tables.tsx'
-import { badgesOf, countOrDash, isStalled, lagText, stallText, streamLink } from '../groups/group-text.ts'
+import { badgesOf, isStalled, lagText, stallText, streamLink } from '../groups/group-text.ts'
 import { Seek } from '../groups/seek.tsx'
 import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'

@@ -48,7 +48,7 @@ export function Limits() {
           const percent = `${Math.floor((100 * used) / limit)} %`
           return (
             <tr key={name}>
-              <td class="name">{name}</td>
+              <td>{name}</td>
               <td class="minor">{description}</td>
               <td class="number">{formats[unit](used)}</td>
               <td class="number">{exactFormats[unit](limit)}</td>

@@ -1,7 +1,7 @@
 /** One message, found by its id: the queues that have it, its body, headers and history, and the actions on it. */
 
 import type { Client, ListedMessage, MessageCopy, MessageWhereabouts } from '../../client/browser.ts'
-import { MeshError } from '../../client/browser.ts'
+import { headersOf, keyText } from '../../wire/message/record-fields.ts'
 import { FlowTree } from '../flows/flow-tree.tsx'
 import { bytes, count, moment } from '../format.ts'
 import { bodyText, decodingError, valueText } from '../messages/body-text.ts'
@@ -12,7 +12,7 @@ import { TaskOr, useTask } from '../messages/task.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { useMay } from '../permissions.ts'
+import { isForbidden, useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { JobTable, resultsOf } from '../queues/jobs.tsx'
 import { linkTo } from '../route.ts'
@@ -48,12 +48,12 @@ export function MessagePage({ route }: PageProps) {
       {found !== undefined && message === undefined && refusal === undefined && results.length === 0 && (
         <Nothing>{absences[found.state]}</Nothing>
       )}
-      {results.map(({ queue, job }) => (
+      {results.map(({ queue, job, refusal }) => (
         <section key={queue}>
           <h2>
             Result in <a href={linkTo('queues', queue, { tab: 'results' })}>{queue}</a>
           </h2>
-          <JobTable jobs={[job]} />
+          {job === undefined ? <Failure error={refusal} /> : <JobTable jobs={[job]} />}
         </section>
       ))}
       {copy !== undefined && (
@@ -100,7 +100,7 @@ async function load(client: Client, id: string, wanted: { readonly queue?: strin
     return { found, copy, message: await client.queue(copy.queue).get(id, { origin: originOf(copy) }) }
   } catch (error) {
     // The permission `observe` is enough to see where a message is, but not to read it.
-    if (error instanceof MeshError && error.code === 'Forbidden') return { found, copy, refusal: error }
+    if (isForbidden(error)) return { found, copy, refusal: error }
     throw error
   }
 }
@@ -113,7 +113,7 @@ function State({ copy }: { readonly copy: MessageCopy }) {
 
 function Content({ queue, message }: { readonly queue: string; readonly message: ListedMessage }) {
   const task = useTask(queue, message)
-  const { topic, exchange, timestamp, attempt, key, priority } = message
+  const { topic, exchange, timestamp, attempt, priority, kafka } = message
   const unreadable = decodingError(message)
   if (unreadable !== undefined) return <Failure error={unreadable} />
   // The cluster does not check what publishers put into properties, so they may be any value.
@@ -139,9 +139,10 @@ function Content({ queue, message }: { readonly queue: string; readonly message:
             <Detail label="Exchange">{exchange === '' ? 'the default exchange' : exchange}</Detail>
             <Detail label={exchange === undefined ? 'Topic' : 'Routing key'}>{topic}</Detail>
             <Detail label="Published">{moment(timestamp)}</Detail>
+            <Detail label="Kafka timestamp">{kafka?.timestamp && moment(kafka.timestamp)}</Detail>
             <Detail label="Scheduled for">{message.scheduledFor && moment(message.scheduledFor)}</Detail>
             <Detail label="Attempt">{!message.isDeadLetter && count(attempt)}</Detail>
-            <Detail label="Ordering key">{key}</Detail>
+            <Detail label="Ordering key">{keyText(message, valueText)}</Detail>
             <Detail label={message.holdsDedupId ? 'Holds the dedup id' : 'Dedup id'}>{message.dedupId}</Detail>
             <Detail label="Priority">{priority}</Detail>
             <Detail label="Body size">{bytes(message.raw.length)}</Detail>
@@ -152,8 +153,8 @@ function Content({ queue, message }: { readonly queue: string; readonly message:
         </section>
         <section>
           <h2>Headers</h2>
-          {Object.keys(message.headers).length === 0 && <span class="quiet">None.</span>}
-          <HeaderList headers={Object.entries(message.headers)} />
+          {headersOf(message).length === 0 && <span class="quiet">None.</span>}
+          <HeaderList headers={headersOf(message)} />
         </section>
       </div>
     </>

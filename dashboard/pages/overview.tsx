@@ -1,7 +1,7 @@
 /** The problems, the throughput and the backlog of the cluster, or the first steps if it has no queues yet. */
 
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import { count, duration } from '../format.ts'
+import { count, countOrDash, duration } from '../format.ts'
 import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
 import { HistoryCharts } from '../parts/history-charts.tsx'
@@ -34,7 +34,7 @@ export function Overview({ route, status }: PageProps) {
     3 * SECOND,
   )
   const isEmpty = page?.queues.every(({ queue, ready }) => queue === DEAD_LETTERS && ready === 0)
-  const now = history.at(-1)
+  const now = page?.messages
   return (
     <>
       <div class="title">
@@ -46,12 +46,12 @@ export function Overview({ route, status }: PageProps) {
       {isEmpty && <FirstSteps />}
       <Stats
         stats={[
-          { label: 'Ready', value: now === undefined ? '–' : count(now.ready) },
-          { label: 'In flight', value: now === undefined ? '–' : count(now.unsettled) },
-          { label: 'Delayed', value: now === undefined ? '–' : count(now.delayed) },
+          { label: 'Ready', value: countOrDash(now?.ready) },
+          { label: 'In flight', value: countOrDash(now?.unsettled) },
+          { label: 'Delayed', value: countOrDash(now?.delayed) },
           ...(now?.blocked ? [{ label: 'Blocked', value: count(now.blocked) }] : []),
-          { label: 'Queues', value: status === undefined ? '–' : count(status.queues) },
-          { label: 'Clients here', value: now === undefined ? '–' : count(now.connections) },
+          { label: 'Queues', value: countOrDash(status?.queues) },
+          { label: 'Clients here', value: countOrDash(status?.sessions) },
           { label: 'Leader', value: status?.leader ?? 'none' },
         ]}
       />

@@ -3,7 +3,7 @@
 import type { QueueStats } from '../../client/browser.ts'
 import { count, duration, rate } from '../format.ts'
 import { groupLink } from '../groups/group-text.ts'
-import { DeadLetterList, deadLettersFrom } from '../messages/dead-letter-list.tsx'
+import { DeadLetterList } from '../messages/dead-letter-list.tsx'
 import { MessageList } from '../messages/message-list.tsx'
 import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
@@ -19,7 +19,8 @@ import { Bindings } from '../queues/bindings.tsx'
 import { Consumers } from '../queues/consumers.tsx'
 import { Jobs } from '../queues/jobs.tsx'
 import { QueueActions } from '../queues/queue-actions.tsx'
-import { deadLetterText, SettingsTable } from '../queues/settings.tsx'
+import { deadLetterText } from '../queues/settings.tsx'
+import { SettingsTable } from '../queues/settings-table.tsx'
 import type { Route } from '../route.ts'
 import { useClient } from '../session.ts'
 
@@ -85,7 +86,7 @@ interface QueueTabsProps {
 function QueueTabs({ route, queue: stats }: QueueTabsProps) {
   const client = useClient()
   const { queue, ready, delayed, unsettled, consumers, bindings, boundTo = [] } = stats
-  const own = usePoll(() => deadLettersFrom(client, queue), 2 * SECOND)
+  const own = usePoll(() => client.deadLetterCounts({ origin: queue }), 2 * SECOND)
   const held = usePoll(() => client.queue(queue).deadLetterCounts(), 2 * SECOND)
   const messages = { route, queue }
   const heldHere = (held.value ?? []).map((row) => ({ ...row, deadLetterQueue: queue }))

@@ -21,8 +21,8 @@ export function RedisKeyPage({ route }: PageProps) {
   const name = route.name!
   const after = route.params.get('after') ?? ''
   const entryId = route.params.get('entry')
+  const isAtEntry = after === '' && entryId !== null
   const load = async () => {
-    const isAtEntry = after === '' && entryId !== null
     const offset = isAtEntry
       ? await RawClient.of(client).query('entryOffset', { name, entryId })
       : /^\d{1,15}$/.test(after)
@@ -36,6 +36,7 @@ export function RedisKeyPage({ route }: PageProps) {
     <>
       <div class="title">
         <h1>{name}</h1>
+        {isAtEntry && <a href={linkTo('redis', name)}>Show all</a>}
       </div>
       <Failure error={error} />
       {value !== undefined && key === undefined && <Nothing>There is no such key.</Nothing>}
@@ -48,15 +49,7 @@ export function RedisKeyPage({ route }: PageProps) {
             <Detail label="Size">{key.bytes !== undefined && bytes(key.bytes)}</Detail>
             <Detail label="TTL">{key.ttlMs === undefined ? 'none' : duration(key.ttlMs)}</Detail>
           </dl>
-          <h2>
-            Content
-            {entryId !== null && after === '' && (
-              <>
-                {' '}
-                from {entryId} on. <a href={linkTo('redis', name)}>Show all</a>
-              </>
-            )}
-          </h2>
+          <h2>Content{isAtEntry && ` from ${entryId} on`}</h2>
           <Content content={key} />
           <CursorPager
             route={route}

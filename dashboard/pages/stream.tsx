@@ -3,7 +3,7 @@
 import type { StreamStats } from '../../client/browser.ts'
 import { VALUE_STORE } from '../../wire/model/names.ts'
 import { policyText } from '../../wire/model/policies/policy.ts'
-import { bytes, count, counted } from '../format.ts'
+import { bytes, count, counted, exactBytes } from '../format.ts'
 import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
@@ -114,7 +114,7 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Age limit set by">{policyText(stream.policies, 'ageMs')}</Detail>
         <Detail label="Size limit set by">{policyText(stream.policies, 'bytes')}</Detail>
         <Detail label="Keys">{maxKeys && `${count(stream.keys!)} of ${count(maxKeys)}`}</Detail>
-        <Detail label="Size limit">{maxBytes && bytes(maxBytes)}</Detail>
+        <Detail label="Size limit">{maxBytes && exactBytes(maxBytes)}</Detail>
         <Detail label="In the bucket">{stream.offloadedBytes !== undefined && bytes(stream.offloadedBytes)}</Detail>
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
         <Detail label="Oldest message">{oldest && <Time at={oldest} />}</Detail>

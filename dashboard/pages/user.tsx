@@ -3,7 +3,7 @@ import type { UserChanges, UserInfo } from '../../client/browser.ts'
 import { isSizeQuota } from '../../wire/model/quotas.ts'
 import { bytes, count, exactBytes } from '../format.ts'
 import type { PageProps } from '../page.ts'
-import { Action } from '../parts/action.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
 import { NewToken, PasswordFields, secretsFrom, TokenField, TrustField, trustWarning } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -19,7 +19,7 @@ export function UserPage({ route }: PageProps) {
   const change = async (changes: UserChanges) => {
     // Check that the user still exists, because `setUser` would recreate a user that was removed meanwhile.
     const isKnown = (await admin.users()).some((each) => each.user === name)
-    if (!isKnown) throw new Error(`There is no user ${name} any more.`)
+    refuseIf(!isKnown, `the user ${name} is already gone`)
     await admin.setUser(name, changes)
   }
   const remove = async () => {

@@ -4,7 +4,7 @@ import type { UserInfo } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
-import { Action } from '../parts/action.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { LoginFields, NewToken, secretsFrom, trustWarning } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -68,8 +68,8 @@ function AddUser({ isFirst }: { readonly isFirst: boolean }) {
   const add = async (values: FormData) => {
     const name = String(values.get('name'))
     const secrets = secretsFrom(values)
-    const users = await admin.users()
-    if (users.some(({ user }) => user === name)) throw new Error(`There is a user ${name} already.`)
+    const exists = (await admin.users()).some(({ user }) => user === name)
+    refuseIf(exists, `the user ${name} exists already`)
     const warning = await trustWarning(admin, secrets)
     await admin.setUser(name, { ...secrets, rights: changedPermissions(values) })
     return (

@@ -4,7 +4,7 @@ import type { VirtualHost } from '../../client/browser.ts'
 import { allOf, ROOT_HOST } from '../../wire/model/virtual-host.ts'
 import { count, counted } from '../format.ts'
 import type { PageProps } from '../page.ts'
-import { Action } from '../parts/action.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { CheckField, SelectField, TextField } from '../parts/fields.tsx'
 import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -28,8 +28,8 @@ export function VirtualHosts({ route }: PageProps) {
   const { offset, limit } = listOptions(route, ['name'])
   const add = async (values: FormData) => {
     const name = String(values.get('name'))
-    if (name === ROOT_HOST || (await admin.virtualHosts()).some((host) => host.name === name))
-      throw new Error(`The virtual host ${name} exists already.`)
+    const exists = name === ROOT_HOST || (await admin.virtualHosts()).some((host) => host.name === name)
+    refuseIf(exists, `the virtual host ${name} exists already`)
     await admin.addVirtualHost(name, { adopt: values.has('adopt') })
     return `The virtual host ${name} is added.`
   }

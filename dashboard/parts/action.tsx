@@ -76,6 +76,11 @@ export function failAfter(done: string): (error: MeshError) => never {
   }
 }
 
+/** For a command that would succeed without an effect, or replace what exists. The dialog shows it as any refusal. */
+export function refuseIf(isRefused: unknown, reason: string): void {
+  if (isRefused) throw new MeshError('Precondition', reason)
+}
+
 interface Step {
   readonly type: 'asking' | 'running' | 'ended'
   readonly result?: ComponentChildren
@@ -86,8 +91,9 @@ async function outcomeOf({ run }: ActionProps, values: FormData): Promise<Step> 
   try {
     return { type: 'ended', result: await run(values) }
   } catch (error) {
-    if (!(error instanceof MeshError) || error.outcome === 'not-applied')
-      return { type: 'asking', error: error as Error }
+    if (!(error instanceof MeshError)) return { type: 'asking', error: error as Error }
+    if (error.outcome === 'not-applied')
+      return { type: 'asking', error: new Error(`Nothing has changed: ${error.message}`) }
     const verdict = error.outcome === 'unknown' ? 'This may have happened' : 'This has happened in part'
     return { type: 'ended', error: new Error(`${verdict}, so check before you repeat it: ${error.message}`) }
   }

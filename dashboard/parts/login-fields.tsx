@@ -86,7 +86,7 @@ export function secretsFrom(values: FormData): Secrets {
 /** The sentences to append to a result if a new rule may match nobody. Ask before the change, which may end the session. */
 export async function trustWarning(admin: Client['admin'], { trust }: Secrets): Promise<string> {
   const warnings = trust === undefined ? [] : trustWarnings(Object.keys(trust), await admin.cluster())
-  return warnings.map((warning) => ` W${warning.slice(1)}.`).join('')
+  return warnings.map((warning) => ` Warning: ${warning}.`).join('')
 }
 
 /** Shows a new token. It cannot be shown later, since the cluster stores only its digest. */

@@ -12,10 +12,15 @@ interface StaleNoticeProps {
 export function StaleNotice({ staleness, status }: StaleNoticeProps) {
   if (staleness === undefined) return null
   const { since, cause } = staleness
-  const isSilent = ['Connection', 'Timeout', 'Aborted'].includes(cause.code)
+  // Without a status, a silent node looks like one that waits for a majority.
+  const silence = status === undefined ? 'the cluster does not answer' : 'its node does not answer'
   const hasNoLeader = status !== undefined && !status.leader
-  const why = hasNoLeader ? 'its node knows no leader' : isSilent ? 'its node does not answer' : cause.message
-  const others = status?.members.filter(({ id, url }) => id !== status.node && url !== undefined) ?? []
+  const why = hasNoLeader
+    ? 'its node knows no leader'
+    : cause.code === 'Overloaded'
+      ? 'its node is overloaded'
+      : silence
+  const others = status?.members.filter(({ id, url, connected }) => id !== status.node && connected && url) ?? []
   return (
     <p class="notice bad stale-notice" aria-live="assertive">
       <strong>This page is out of date{since && ` since ${clock(since)}`}:</strong> {why}. It keeps trying.

@@ -1,7 +1,7 @@
 /** The bindings of a queue to topics and to exchanges, with the actions that add and remove them. */
 import type { QueueStats } from '../../client/browser.ts'
-import { BINDING_GONE, Bind, BindingCondition, Unbind } from '../exchanges/binding.tsx'
-import { Action } from '../parts/action.tsx'
+import { BINDING_EXISTS, BINDING_GONE, Bind, BindingCondition, Unbind } from '../exchanges/binding.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import { TextField } from '../parts/fields.tsx'
 import { type Column, Table } from '../parts/list.tsx'
 import { Nothing } from '../parts/notice.tsx'
@@ -18,12 +18,12 @@ export function Bindings({ queue: stats }: { readonly queue: QueueStats }) {
   const isBound = async (pattern: string) => (await queue.stats({ consistent: true })).bindings.includes(pattern)
   const bind = async (values: FormData) => {
     const pattern = String(values.get('pattern'))
-    if (await isBound(pattern)) return `Nothing has changed: ${name} is already bound to ${pattern}.`
+    refuseIf(await isBound(pattern), BINDING_EXISTS)
     await queue.bind(pattern)
     return `${name} is bound to ${pattern}.`
   }
   const unbind = async (pattern: string) => {
-    if (!(await isBound(pattern))) return BINDING_GONE
+    refuseIf(!(await isBound(pattern)), BINDING_GONE)
     await queue.unbind(pattern)
     return 'The binding is removed.'
   }

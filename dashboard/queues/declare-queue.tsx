@@ -1,13 +1,14 @@
 /** The action that declares a queue. */
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { unlessNotFound } from '../not-found.ts'
-import { Action, failAfter } from '../parts/action.tsx'
+import { Action, failAfter, refuseIf } from '../parts/action.tsx'
 import { MoreFields, TextField, textIn } from '../parts/fields.tsx'
 import { fullNameIn, NameFields, useVirtualHosts } from '../parts/virtual-host.tsx'
 import { useMay } from '../permissions.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
-import { overriddenText, SettingFields, settingsIn } from './settings.tsx'
+import { overriddenText } from './overrides.tsx'
+import { SettingFields, settingsIn } from './settings.tsx'
 
 export function DeclareQueue() {
   const client = useClient()
@@ -22,11 +23,10 @@ export function DeclareQueue() {
       if (!may('subscribe', pattern)) throw new Error(`You lack the permission ‘subscribe’ for ${pattern}.`)
     }
     // An existing queue is refused, since `declare` would change its settings.
-    if (await unlessNotFound(queue.stats({ consistent: true })))
-      throw new Error(`The queue ${queue.name} exists already.`)
+    refuseIf(await unlessNotFound(queue.stats({ consistent: true })), `the queue ${queue.name} exists already`)
     await queue.declare(settingsIn(values))
     if (pattern !== undefined) await queue.bind(pattern).catch(failAfter(`the queue ${queue.name} is declared`))
-    const overridden = await overriddenText(client, may, queue.name, Object.keys(settingsIn(values)))
+    const overridden = await overriddenText(queue, Object.keys(settingsIn(values)))
     location.hash = linkTo('queues', queue.name)
     return `The queue ${queue.name} is declared.${overridden}`
   }

@@ -8,6 +8,7 @@ import { valueText } from '../messages/body-text.ts'
 import { type Column, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
+import { isForbidden } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
@@ -36,14 +37,22 @@ export function Jobs({ queue }: { readonly queue: string }) {
   )
 }
 
-/** The results that queues keep of the job with this id. */
-export async function resultsOf(client: Client, id: string): Promise<{ queue: string; job: Job }[]> {
+/** The results that queues keep of the job with this id. One that the user may not read has a `refusal`. */
+export async function resultsOf(client: Client, id: string): Promise<{ queue: string; job?: Job; refusal?: Error }[]> {
   const raw = RawClient.of(client)
   // The id of an SNS publish names no job.
   if (readPublishId(id, raw.idPrefix) !== undefined) return []
   const queues = await raw.query('resultQueues', { message: readId(id, raw.idPrefix) })
-  const jobs = await Promise.all(queues.map((queue) => client.queue(queue).job(id)))
-  return jobs.flatMap((job, i) => (job === undefined ? [] : { queue: queues[i]!, job }))
+  const read = async (queue: string) => {
+    try {
+      const job = await client.queue(queue).job(id)
+      return job === undefined ? [] : { queue, job }
+    } catch (error) {
+      if (isForbidden(error)) return { queue, refusal: error }
+      throw error
+    }
+  }
+  return (await Promise.all(queues.map(read))).flat()
 }
 
 export function JobTable({ jobs }: { readonly jobs: readonly Job[] }) {

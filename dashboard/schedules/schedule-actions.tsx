@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import type { Schedule } from '../../client/browser.ts'
 import type { MissedPolicy } from '../../wire/model/schedule.ts'
 import { BodyFields, bodyIn, published } from '../messages/publish.tsx'
-import { Action } from '../parts/action.tsx'
+import { Action, refuseIf } from '../parts/action.tsx'
 import {
   DurationField,
   LinesField,
@@ -49,7 +49,7 @@ export function AddSchedule() {
       missed: values.get('missed') as MissedPolicy,
     }
     // `client.schedule` would silently replace an existing schedule with this id.
-    if ((await client.getSchedule(id)) !== undefined) throw new Error(`The schedule ${id} exists already.`)
+    refuseIf(await client.getSchedule(id), `the schedule ${id} exists already`)
     await client.schedule(id, rule, message)
     return `The schedule ${id} is added.`
   }
@@ -118,7 +118,8 @@ export function ScheduleActions({ schedule }: { readonly schedule: Schedule }) {
   const remove = async () => {
     const wasThere = await client.unschedule(id)
     if (location.hash === linkTo('schedules', id)) location.hash = linkTo('schedules')
-    return wasThere ? `The schedule ${id} is removed.` : `Nothing has changed: the schedule ${id} was already gone.`
+    refuseIf(!wasThere, `the schedule ${id} is already gone`)
+    return `The schedule ${id} is removed.`
   }
   if (!may('publish') && !may('write') && !may('manage')) return null
   return (

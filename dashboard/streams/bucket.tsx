@@ -1,5 +1,5 @@
 /** What the cluster keeps in its bucket, and each member's access. Shows nothing if there is no bucket. */
-import { bytes, count, counted, duration } from '../format.ts'
+import { bytes, count, counted, exactDuration } from '../format.ts'
 import { Detail } from '../parts/details.tsx'
 import { type Column, Table } from '../parts/list.tsx'
 import { Failure } from '../parts/notice.tsx'
@@ -25,7 +25,7 @@ export function Bucket() {
         <Detail label="Folder">{`${bucket.url}/${bucket.folder}`}</Detail>
         <Detail label="Offloaded">{`${bytes(bucket.offloadedBytes)}, stored as ${bytes(bucket.objectBytes)} in ${counted(bucket.objects, 'object')}`}</Detail>
         <Detail label="Waiting">{bytes(bucket.waitingBytes)}</Detail>
-        <Detail label="To be deleted">{`${bytes(bucket.deletionBytes)}, after ${duration(bucket.deleteAfterMs)}`}</Detail>
+        <Detail label="To be deleted">{`${bytes(bucket.deletionBytes)}, after ${exactDuration(bucket.deleteAfterMs)}`}</Detail>
         <Detail label="Deletions wait for">
           {bucket.borrowers && `the copying into ${bucket.borrowers.join(', ')}`}
         </Detail>

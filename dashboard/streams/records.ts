@@ -62,7 +62,7 @@ export class Records {
       if (partition !== (only ?? partition)) return start
       const end = this.ends[partition]!
       for await (const message of this.#forwards(partition, start, end, 1))
-        if ((message.kafka ?? message).timestamp.getTime() >= timeMs) return message.offset
+        if (((message.kafka ?? message).timestamp?.getTime() ?? -1) >= timeMs) return message.offset
       return end
     }
     return Promise.all(this.clamp(this.info.offsetsAtTime ?? []).map(find))

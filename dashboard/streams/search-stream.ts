@@ -1,9 +1,9 @@
 /** Searches the keys, headers and bodies of a stream's messages in the browser. */
 
 import type { ReadFrom, Stream, StreamMessage } from '../../client/browser.ts'
+import { keyNumber, keyTexts } from '../../wire/message/record-fields.ts'
 import { valueText } from '../messages/body-text.ts'
 import { contains, sizeOf } from '../messages/matches.ts'
-import { keyTexts } from './record-fields.ts'
 import { byTime } from './records.ts'
 
 /** A search pauses after this many matches, or once it has read `MESSAGES_MAX` messages or `BYTES_MAX` bytes. */
@@ -24,28 +24,25 @@ export interface SearchProgress {
 /** Returns the test for the route's parameters `key`, which must be the whole key, and `search`. */
 export function filterOf(params: URLSearchParams): (message: StreamMessage) => boolean {
   const [key, text] = [params.get('key'), params.get('search')]
-  const hasKey = (message: StreamMessage) => message.key === key || keyTexts(message).includes(key!)
-  return (message) => (key === null || hasKey(message)) && (text === null || contains(message, text, textsOf(message)))
+  const hasKey = (message: StreamMessage) =>
+    [message.key, keyNumber(message), ...keyTexts(message, valueText)].includes(key!)
+  return (message) => (key === null || hasKey(message)) && (text === null || contains(message, text))
 }
 
-function textsOf(message: StreamMessage): string[] {
-  const headers = message.kafka?.headers.map(([name, value]) => `${name}: ${valueText(value)}`) ?? []
-  return [...keyTexts(message), ...headers]
-}
-
-export async function* searchStream(
+export async function searchStream(
   stream: Stream,
   isMatch: (message: StreamMessage) => boolean,
   from: ReadFrom,
   signal: AbortSignal,
-): AsyncGenerator<SearchProgress> {
+  report: (progress: SearchProgress) => void,
+): Promise<SearchProgress> {
   let [searched, bytes, matches] = [0, 0, [] as StreamMessage[]]
   for await (const message of stream.read({ from, follow: false, onGap() {}, signal })) {
     bytes += sizeOf(message)
     if (isMatch(message)) matches = [...matches, message].sort(byTime)
     if (++searched === MESSAGES_MAX || bytes >= BYTES_MAX || matches.length === MATCHES_MAX)
-      return yield { searched, matches, isRunning: false, after: message.position }
-    if (searched % PROGRESS_MESSAGES === 0) yield { searched, matches, isRunning: true, after: message.position }
+      return { searched, matches, isRunning: false, after: message.position }
+    if (searched % PROGRESS_MESSAGES === 0) report({ searched, matches, isRunning: true, after: message.position })
   }
-  yield { searched, matches, isRunning: false }
+  return { searched, matches, isRunning: false }
 }

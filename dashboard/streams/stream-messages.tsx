@@ -4,9 +4,10 @@ import { useState } from 'preact/hooks'
 import type { StreamMessage, StreamStats } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import { taskOf } from '../../wire/frameworks/task.ts'
+import { headersOf, keyText, keyTexts } from '../../wire/message/record-fields.ts'
 import { endsOf } from '../../wire/model/stream.ts'
 import { count, localTime, moment } from '../format.ts'
-import { bodyPreview, bodyText, decodingError } from '../messages/body-text.ts'
+import { bodyPreview, bodyText, decodingError, valueText } from '../messages/body-text.ts'
 import { HeaderList } from '../messages/headers.tsx'
 import { TaskOr } from '../messages/task.tsx'
 import { Detail } from '../parts/details.tsx'
@@ -15,7 +16,6 @@ import { Failure, Nothing } from '../parts/notice.tsx'
 import { ONCE, SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Params, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
-import { headersOf, keyTexts } from './record-fields.ts'
 import { offsetsText, readPage } from './record-page.ts'
 
 const columns: readonly Column[] = [{ label: 'Key' }, { label: 'Message' }, { label: 'Published', isNumber: true }]
@@ -101,7 +101,7 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
             <td class="content excerpt">
               {key && (
                 <a href={linkTo('streams', stream, { key })} title="Find all messages with this key">
-                  {keyTexts(message)[0]}
+                  {keyTexts(message, valueText)[0]}
                 </a>
               )}
             </td>
@@ -112,7 +112,7 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
               <time dateTime={timestamp.toISOString()} title={moment(timestamp)}>
                 {localTime(timestamp).replace('T', ' ')}
               </time>
-              {kafka && Math.abs(kafka.timestamp.getTime() - timestamp.getTime()) >= SECOND && (
+              {kafka?.timestamp && Math.abs(kafka.timestamp.getTime() - timestamp.getTime()) >= SECOND && (
                 <div class="quiet" title="The record's own timestamp, which Jump to time uses">
                   Kafka: {localTime(kafka.timestamp).replace('T', ' ')}
                 </div>
@@ -149,9 +149,9 @@ export function Content({ message }: { readonly message: StreamMessage }) {
           <pre>{bodyText(message)}</pre>
           <dl class="details">
             <Detail label="Id">{message.id}</Detail>
-            <Detail label="Key">{keyTexts(message).join(', as ') || undefined}</Detail>
+            <Detail label="Key">{keyText(message, valueText)}</Detail>
             <Detail label="Kafka timestamp">
-              {message.kafka && localTime(message.kafka.timestamp).replace('T', ' ')}
+              {message.kafka?.timestamp && localTime(message.kafka.timestamp).replace('T', ' ')}
             </Detail>
           </dl>
           {decodingError(message) === undefined && <HeaderList headers={headersOf(message)} />}

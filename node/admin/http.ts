@@ -18,7 +18,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 import type { Need } from '../../wire/model/permissions/decisions.ts'
-import { refusalOf } from '../../wire/model/permissions/login-refusal.ts'
+import { RefusedLogin } from '../../wire/model/permissions/login-refusal.ts'
 import type { Permission } from '../../wire/model/permissions/types.ts'
 import { Access, actorOf, type User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
@@ -175,7 +175,9 @@ async function serveCaller({ request, response, access, source, permission, serv
     if (!(error instanceof MeshError)) throw error
     if (error.code !== 'Unauthorized') return sendMeshError(response, error)
     setChallenge(response, access)
-    return sendJson(response, 401, { error: { code: error.code, message: error.message, ...refusalOf(error) } })
+    return sendJson(response, 401, {
+      error: { code: error.code, message: error.message, ...(error instanceof RefusedLogin && error.refusal) },
+    })
   }
   await serve(user)
 }

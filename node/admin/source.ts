@@ -217,6 +217,9 @@ export interface GroupMetrics {
 }
 
 export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
+  readonly uncommitted: number
+  /** False for a Kafka group before its first commit, of whose lag nothing is known. */
+  readonly hasOffsets: boolean
   readonly read: number
   readonly unsettled: number
   readonly members: number

@@ -44,7 +44,8 @@ export async function addStreams(registry: Registry, metrics: StreamsMetrics, se
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
   const groups = await runInSlices(systemClock, metrics.groups)
   const consumerGroups = await runInSlices(systemClock, metrics.consumerGroups)
-  await addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
+  const shown = furthestBehind(consumerGroups, seriesMax, ({ lag, uncommitted }) => lag + uncommitted)
+  await addGroups(registry, furthestBehind(groups, seriesMax), shown)
   await nextTurn(systemClock)
   addMissed(registry, groups, consumerGroups, seriesMax)
   addKeys(registry, all, seriesMax)
@@ -93,7 +94,8 @@ async function addGroups(
   shown: readonly GroupMetrics[],
   consumerGroups: readonly ConsumerGroupMetrics[],
 ): Promise<void> {
-  const lags = (field: 'lag' | 'lagSeconds') => samplesOf([...shown, ...consumerGroups], (each) => each[field])
+  const known = [...shown, ...consumerGroups.filter(({ hasOffsets }) => hasOffsets)]
+  const lags = (field: 'lag' | 'lagSeconds') => samplesOf(known, (each) => each[field])
   const blocked = samplesOf(shown, (each) => each.blocked)
   addGauges(registry, 'meshmq_group_lag_messages', 'Messages that the group has still to deliver', lags('lag'))
   await nextTurn(systemClock)
@@ -101,7 +103,8 @@ async function addGroups(
   addGauges(registry, 'meshmq_group_blocked', '1 while all that a full group holds waits', blocked)
   await nextTurn(systemClock)
   // Only Kafka and Redis groups get these metrics. The SDK's groups are queues, so the queue metrics cover them.
-  const samples = (field: 'read' | 'unsettled' | 'members') => samplesOf(consumerGroups, (each) => each[field])
+  const samples = (field: 'read' | 'unsettled' | 'members' | 'uncommitted') =>
+    samplesOf(consumerGroups, (each) => each[field])
   addCounters(registry, 'meshmq_group_read_total', 'Messages that the consumer group has read', samples('read'))
   addGauges(
     registry,
@@ -110,6 +113,8 @@ async function addGroups(
     samples('unsettled'),
   )
   addGauges(registry, 'meshmq_group_members', 'Members of the consumer group', samples('members'))
+  const uncommitted = 'Messages in partitions without a commit, by which the lag may be higher'
+  addGauges(registry, 'meshmq_group_uncommitted_messages', uncommitted, samples('uncommitted'))
 }
 
 export function addStreamPages(registry: Registry, { missing, lost, repaired }: StorageMetrics['streamPages']): void {

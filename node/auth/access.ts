@@ -18,7 +18,7 @@ import {
   type Need,
   type StreamNames,
 } from '../../wire/model/permissions/decisions.ts'
-import { type LoginRefusal, refusedLogin } from '../../wire/model/permissions/login-refusal.ts'
+import { type LoginRefusal, RefusedLogin } from '../../wire/model/permissions/login-refusal.ts'
 import { refusalText } from '../../wire/model/permissions/refusals.ts'
 import type { UserQuotas } from '../../wire/model/quotas.ts'
 import { CERTIFICATE_ISSUER, type Identity } from '../../wire/model/trust.ts'
@@ -234,7 +234,7 @@ export class Access {
       this.#failed++
       const reason = { identity: describeIdentity(identity), detail }
       this.#failureLog?.add(this.#loggedName(named), address || undefined, kind, reason)
-      return refusedLogin(detail, refusal)
+      return new RefusedLogin(detail, refusal)
     }
     const deadlineMs = deadlineOf(identity)
     if (this.remainingMs(deadlineMs) <= 0) throw reject(`the ${kind} has expired`, { reason: 'expired' })
@@ -337,7 +337,7 @@ export class Access {
     // needed.
     if (token !== undefined) this.#failureLog?.add(this.#loggedName(user), address || undefined, 'token', reason)
     if (token !== undefined) return new MeshError('Unauthorized', 'the token is not accepted')
-    return refusedLogin('the cluster needs a token, or a user and a password', { reason: 'no-credentials' })
+    return new RefusedLogin('the cluster needs a token, or a user and a password', { reason: 'no-credentials' })
   }
 
   /** Returns a new key, which no user has yet. Throws MeshError Precondition if the node has no `accessKeySecret`. */

@@ -7,6 +7,7 @@ import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import type { NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { MemberRequests } from '../../wire/model/management/services.ts'
+import { truncate } from '../../wire/values/truncate.ts'
 import { describeIdentity } from '../auth/identity.ts'
 import { systemClock } from '../base/clock.ts'
 import { inSlices } from '../base/time-slice.ts'
@@ -23,8 +24,10 @@ import type { RequestStats } from '../requests/request-stats.ts'
 
 /** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
-/** The longest possible client address. A longer search text cannot match, so it is not sent to the members. */
-const ADDRESS_CHARS_MAX = 100
+/** The list of connections shows this much of a Redis client's name. */
+const NAME_CHARS_MAX = 200
+/** The members get this much of a search text. */
+const SEARCH_CHARS_MAX = 1_000
 
 type RedisClients = MemberAnswers['redisClients']
 
@@ -74,8 +77,9 @@ export class MemberQueries implements Members {
     return rows.map((row) => ({ ...row, ...details.get(row.session) }))
   }
 
-  async search(text: string): Promise<ReadonlySet<number>> {
-    if (text === '' || text.length > ADDRESS_CHARS_MAX) return new Set()
+  async search(whole: string): Promise<ReadonlySet<number>> {
+    if (whole === '') return new Set()
+    const text = whole.slice(0, SEARCH_CHARS_MAX)
     const answers = await Promise.all(
       this.#members.map((node) => this.#ask(node, { kind: 'search', text, withNames: true })),
     )
@@ -198,7 +202,7 @@ export class MemberQueries implements Members {
     const [sockets, amqp] = [socket.sharedBy?.size, socket.amqp]
     return {
       protocol: protocolOf(socket),
-      ...(socket.clientName !== undefined && { client: socket.clientName }),
+      ...(socket.clientName !== undefined && { client: truncate(socket.clientName, NAME_CHARS_MAX) }),
       ...(address && { address }),
       ...(identity && { identity }),
       ...(throttle.isThrottled && { isThrottled: true }),

@@ -498,12 +498,14 @@ function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics[
         stream,
         lag,
         lagSeconds: Math.max(0, nowMs - oldestMs) / 1000,
+        uncommitted: stats.uncommitted ?? 0,
+        hasOffsets: stats.offsets.length > 0,
         missed,
         read,
         unsettled,
         members,
       })
-      offsets += stats.offsets.length
+      offsets += machine.streams.partitionsOf(stream)?.partitions.length ?? 1
     }
     if (offsets < STEP_OFFSETS) continue
     offsets = 0

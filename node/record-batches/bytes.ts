@@ -1,36 +1,12 @@
 /** Reads and writes the numbers and strings of Kafka's protocol. All of them are big-endian. */
+import { VarintReader } from '../../wire/message/varint-reader.ts'
+
+export { DecodeError } from '../../wire/message/varint-reader.ts'
 
 const TWO_32 = 2 ** 32
 
-export class DecodeError extends Error {
-  override readonly name = 'DecodeError'
-}
-
 /** Reads Kafka's primitive types from a buffer. Every method throws DecodeError if it would read past the end. */
-export class ByteReader {
-  readonly bytes: Buffer
-  at = 0
-
-  constructor(bytes: Buffer) {
-    this.bytes = bytes
-  }
-
-  get left(): number {
-    return this.bytes.length - this.at
-  }
-
-  /** Skips `length` bytes, and returns the position at which they begin. */
-  skip(length: number): number {
-    if (!(length >= 0 && length <= this.left)) throw new DecodeError('a field is cut short')
-    this.at += length
-    return this.at - length
-  }
-
-  /** Reads `length` bytes as a view, without copying them. */
-  take(length: number): Buffer {
-    return this.bytes.subarray(this.skip(length), this.at)
-  }
-
+export class ByteReader extends VarintReader<Buffer> {
   int(size: 1 | 2 | 4): number {
     return this.bytes.readIntBE(this.skip(size), size)
   }
@@ -38,22 +14,6 @@ export class ByteReader {
   /** Reads a signed 64-bit integer. A value beyond 2^53 is rounded. */
   int64(): number {
     return this.int(4) * TWO_32 + this.bytes.readUInt32BE(this.skip(4))
-  }
-
-  /** Reads an unsigned varint: up to ten bytes with seven bits each. */
-  uvarint(): number {
-    for (let value = 0, factor = 1; factor < 2 ** 70; factor *= 128) {
-      const byte = this.bytes[this.skip(1)]!
-      value += (byte & 0x7f) * factor
-      if (byte < 0x80) return value
-    }
-    throw new DecodeError('a number is too long')
-  }
-
-  /** Reads a signed varint in zigzag encoding. */
-  varint(): number {
-    const value = this.uvarint()
-    return value % 2 === 0 ? value / 2 : -(value + 1) / 2
   }
 }
 

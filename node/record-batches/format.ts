@@ -61,7 +61,7 @@ export function readRecord(from: ByteReader, firstTimestampMs: number, hasAppend
   const timestampMs = firstTimestampMs + from.varint()
   // Skip the offset delta, which follows from the record's position in the batch.
   from.varint()
-  const [key, value] = [readField(from), readField(from)]
+  const [key, value] = [from.field(), from.field()]
   return { key, value, headers: from.take(end - from.at), timestampMs, hasAppendTime }
 }
 
@@ -69,11 +69,6 @@ export function readRecord(from: ByteReader, firstTimestampMs: number, hasAppend
 export function writeField(out: ByteWriter, bytes: Uint8Array | null): void {
   out.varint(bytes?.length ?? -1)
   if (bytes !== null) out.put(bytes)
-}
-
-export function readField(from: ByteReader): Buffer | null {
-  const length = from.varint()
-  return length < 0 ? null : from.take(length)
 }
 
 /**

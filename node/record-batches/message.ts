@@ -1,8 +1,6 @@
 /**
  * Converts Kafka's records to messages of the cluster. The value of a record is the body, as bytes or null.
- * The opaque property `kafka` keeps what a message has no exact field for:
- *
- *     u8 flags | f64 timestamp | varint length and bytes of the key, if flagged | the headers as the record had them
+ * The opaque property `kafka` keeps what a message has no exact field for (wire/message/kafka-properties.ts).
  *
  * The message's key is the record's key as a string, or a hash of the key if it is not a valid string. The message's
  * headers are the record's headers, as strings or bytes.
@@ -15,7 +13,7 @@ import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../wire/mess
 import { encodeProperties, type MessageProperties } from '../../wire/message/message.ts'
 import { binaryAt, binaryTag, headerBytes, Tag, writeHeader } from '../../wire/values/tokens.ts'
 import { ByteReader, ByteWriter, DecodeError } from './bytes.ts'
-import { type ProducedRecord, readField, writeField } from './format.ts'
+import { type ProducedRecord, writeField } from './format.ts'
 
 /** Roughly how many bytes a converted message needs in addition to the Kafka record's value. */
 export const MESSAGE_BYTES = 32
@@ -120,6 +118,6 @@ function propertiesOf(bytes: Buffer): MessageProperties {
 function* readHeaders(bytes: Buffer): Iterable<readonly [string, Buffer | null]> {
   const from = new ByteReader(bytes)
   const count = from.varint()
-  for (let i = 0; i < count; i++) yield [from.take(from.varint()).toString(), readField(from)]
+  for (let i = 0; i < count; i++) yield [from.take(from.varint()).toString(), from.field()]
   if (count < 0 || from.left > 0) throw new DecodeError('the headers do not end with their record')
 }

@@ -228,3 +228,14 @@ it('A user keeps SCRAM with its own new password, unless it passes --no-scram', 
   expect(await hasScramAfter('the first password', 'the second password')).toBe(true)
   expect(await hasScramAfter('the second password', 'the third password', '--no-scram')).toBeFalsy()
 })
+
+it('--no-scram asks for a new password, also beside --new-token', async () => {
+  const { admin } = closeAfterTest(await connect(environment.MESHMQ_SERVERS!, { token: 'master', logger: false }))
+  await admin.setUser('both', { password: 'the first password', scram: true })
+  const login = { MESHMQ_SERVERS: environment.MESHMQ_SERVERS!, MESHMQ_TOKEN: 'master' }
+  await runCli(['user', 'passwd', 'both', '--new-token', 'ci', '--no-scram'], {
+    environment: { ...login, MESHMQ_NEW_PASSWORD: 'the second password' },
+  })
+  const { tokens, hasScram = false } = (await admin.users()).find(({ user }) => user === 'both')!
+  expect([tokens, hasScram]).toEqual([['ci'], false])
+})

@@ -91,3 +91,20 @@ it("A failed job has BullMQ's id, and the trace of its last attempt first", asyn
     expect(text.match(/^\S.*/gm)).toEqual(traces)
   }
 })
+
+it('Of very long stack traces, the newest are shown', async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start(REDIS_PORT, 1))
+  const stacktrace = JSON.stringify([1, 2, 3, 4].map((n) => `Error: try ${n}\n${'  at größe\n'.repeat(4_000)}`))
+  await redisAt(mesh).eval(
+    "redis.call('HSET', KEYS[1], 'opts', '{}', 'data', '{}', 'timestamp', 1, 'atm', 4, 'stacktrace', ARGV[1])",
+    1,
+    'bull:mail:1',
+    stacktrace,
+  )
+  const page = await openDashboard(mesh.url('n1'), 'redis/bull%3Amail%3A1')
+  const text = await page
+    .getByRole('row', { name: /^stacktrace/ })
+    .locator('pre')
+    .innerText()
+  expect(text.match(/^\S.*/gm)).toEqual(['Attempt 4: Error: try 4', 'Attempt 3: Error: try 3'])
+})

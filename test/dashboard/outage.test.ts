@@ -3,7 +3,6 @@ import { fileURLToPath } from 'node:url'
 import type { Page } from 'playwright-core'
 import { expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
-import { throttled } from '../../dashboard/poll.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { HANG_MS, startCluster } from '../proof/for-test.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -47,7 +46,7 @@ it('Pages say that their node is killed, and a dialog that its outcome is unknow
   const dialog = await submit(page, 'Purge')
   await dialog.getByRole('button', { name: 'Working…' }).waitFor()
   await node.kill()
-  await sees(dialog, STALE)
+  await sees(dialog, 'This page is out of date')
   await showsOutage(nodes, others)
   await sees(dialog.getByRole('alert'), 'This may have happened')
   expect(await dialog.innerText()).not.toContain('origins')
@@ -101,8 +100,21 @@ it('A page says that the majority is lost, and does not blame its node', async (
   await isCurrent(page)
   await mesh.stopNode('n2')
   await sees(page.locator('.stale-notice'), 'its node knows no leader')
+  const alert = page.getByRole('alert').filter({ hasText: 'Start the missing members' })
+  await alert.waitFor()
+  const filter = await alert.evaluate((element) => getComputedStyle(element).filter)
+  expect([filter, await page.locator('.stale-notice a').count()]).toEqual(['none', 0])
 })
 
-it('Slow answers at most double the interval of a page', () => {
-  expect([10, 150, 1_800].map((costMs) => throttled(1_000, costMs))).toEqual([1_000, 1_500, 2_000])
+it('The clients of a frozen node are not listed like live ones', { timeout: HANG_MS }, async () => {
+  const cluster = await startCluster({ nodeGraceMs: HANG_MS }, 3, BIN)
+  const leader = await cluster.leader()
+  const node = cluster.nodes.find((each) => each !== leader)!
+  closeAfterTest(await connect(node.url, { name: 'mailer', logger: false }))
+  const row = (await openDashboard(leader.url, 'connections')).getByRole('row', { name: /^mailer/ })
+  await row.getByRole('button', { name: 'Disconnect' }).waitFor()
+  node.freeze()
+  await sees(row, `may be gone: ${node.id} does not report it`)
+  expect(await row.getByRole('button').count()).toBe(0)
+  node.thaw()
 })

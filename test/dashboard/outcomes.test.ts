@@ -44,16 +44,21 @@ it('An action on what is gone, or exists already, says so', async () => {
   await raw.command({ type: 'bindExchange', ...binding })
   await client.schedule('nightly', { everyMs: 3_600_000 }, { queue: 'jobs', body: 1 })
   for (const [route, button, change, outcome] of [
-    ['schedules/nightly', 'Remove', () => client.unschedule('nightly'), 'the schedule nightly was already gone'],
-    ['exchanges/amq.direct', 'Unbind', () => raw.command({ type: 'unbindExchange', ...binding }), 'was already gone'],
-    ['queues/jobs?tab=bindings', 'Unbind', () => jobs.unbind('orders.*'), 'the binding was already gone'],
+    ['schedules/nightly', 'Remove', () => client.unschedule('nightly'), 'the schedule nightly is already gone'],
+    [
+      'exchanges/amq.direct',
+      'Unbind',
+      () => raw.command({ type: 'unbindExchange', ...binding }),
+      'the binding is already gone',
+    ],
+    ['queues/jobs?tab=bindings', 'Unbind', () => jobs.unbind('orders.*'), 'the binding is already gone'],
     ['queues/jobs', 'Delete queue', () => jobs.delete(), "there is no queue 'jobs'"],
   ] as const) {
     await visit(page, route)
     await page.getByRole('button', { name: button }).click()
     await change()
     await page.getByRole('dialog').getByRole('button', { name: button }).click()
-    await sees(page.getByRole('dialog'), outcome)
+    await sees(page.getByRole('dialog'), `Nothing has changed: ${outcome}`)
     await page.keyboard.press('Escape')
   }
 })
@@ -121,4 +126,28 @@ it('An override says which messages it removes, and an open Purge counts those t
   await sees(dialog, '5 messages')
   await jobs.send(6)
   await sees(dialog, '6 messages')
+})
+
+it('A binding that exists is not reported as added', async () => {
+  const { client, page } = await start('queues/jobs?tab=bindings')
+  await client.queue('jobs').declare()
+  for (const Exchange of ['amq.direct', 'amq.topic']) {
+    const fields = { Exchange, 'Binding key': 'k' }
+    expect(await runAction(page, 'Bind to exchange', fields)).toBe('The binding is added.')
+    expect(await failAction(page, 'Bind to exchange', fields)).toBe('Nothing has changed: the binding exists already')
+  }
+})
+
+it('Of two patterns with one value, the settings name the more specific one', async () => {
+  const { client, page } = await start('queues/mail.eu.out?tab=settings')
+  for (const pattern of ['mail.eu.*', 'mail.#']) await client.admin.setQueues(pattern, { ttlMs: 2_000 })
+  await client.queue('mail.eu.out').declare()
+  await page.getByRole('row', { name: 'Message TTL 2 s operator, by the pattern mail.eu.*' }).waitFor()
+})
+
+it('The radio buttons of a new user are as large as its checkboxes', async () => {
+  const { page } = await start('users')
+  await page.getByRole('button', { name: 'Add user' }).click()
+  const heightOf = async (role: 'radio' | 'checkbox') => (await page.getByRole(role).first().boundingBox())!.height
+  expect(await heightOf('radio')).toBe(await heightOf('checkbox'))
 })

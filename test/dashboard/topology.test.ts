@@ -43,7 +43,7 @@ it('The empty overview leads to a first queue, which is then bound, changed and 
 
   await go(page, 'Queues')
   const again = { Name: 'first', 'Maximum attempts': '1' }
-  expect(await failAction(page, 'Declare queue', again)).toBe('The queue first exists already.')
+  expect(await failAction(page, 'Declare queue', again)).toBe('Nothing has changed: the queue first exists already')
   await page.getByRole('link', { name: 'first' }).click()
   await runAction(page, 'Delete queue')
   await page.getByRole('heading', { level: 1, name: 'Queues' }).waitFor()

@@ -204,3 +204,106 @@ it("Kafka's tombstones differ from the text null, also in the SDK and the CLI", 
   })
   expect(stdout).toContain('0:1 users (tombstone)\n0:2 users null\n')
 })
+
+it("The overview's totals are as current as its table", async () => {
+  const { client, page } = await start()
+  const jobs = client.queue('jobs')
+  await jobs.declare()
+  for (const ready of [1, 2, 3]) {
+    await jobs.send(ready)
+    await page.getByRole('row', { name: new RegExp(`^jobs ${ready}`) }).waitFor()
+    expect(await page.locator('.stats dd').first().innerText()).toBe(`${ready}`)
+  }
+})
+
+it('A pending id whose entry is gone says so', async () => {
+  const { mesh, page } = await start(REDIS_PORT)
+  const redis = redisAt(mesh)
+  await redis.eval("for i = 1, 4 do redis.call('XADD', 'memory', i .. '-0', 'n', i) end", 0)
+  for (const n of [1, 2, 3, 4]) await redis.xadd('disk', `${n}-0`, 'n', n)
+  for (const [path, name] of [
+    ['streams', 'disk'],
+    ['redis', 'memory'],
+  ] as const) {
+    await redis.xtrim(name, 'MAXLEN', 3)
+    await redis.xdel(name, '3-0')
+    for (const entry of ['1-0', '3-0', '9-0']) {
+      await visit(page, `${path}/${name}?entry=${entry}`)
+      await sees(page, `the entry ${entry} is no longer in the stream`)
+    }
+  }
+})
+
+it("A group's message has the key, the timestamp and all headers of its Kafka record, also in the CLI", async () => {
+  const { mesh, client, page, send } = await withTopic('clicks')
+  await send([{ key: Buffer.of(0, 0, 255, 1), value: 'v', timestamp: '1500000000000', headers: { hop: ['a', 'b'] } }])
+  const group = client.stream('clicks').group('g')
+  await group.declare()
+  const { id } = (await group.receive({ waitMs: 15_000 }))[0]!
+  await visit(page, `messages/${id}`)
+  await sees(page, '65281, as 4 bytes: 00 00 ff 01')
+  await sees(page, '14 Jul 2017')
+  expect(await page.locator('dl').last().locator('dd').allInnerTexts()).toEqual(['a', 'b'])
+  const { stdout } = await runCli(['message', 'show', 'clicks.g', id, '-s', mesh.url('n1')])
+  expect(stdout).toMatch(/kafkaTimestamp +2017-07-14.*key +65281, as .*hop: a\nheader +hop: b\n/s)
+})
+
+it('A Kafka key that reads like text is found by its number, and a timestamp of -1 is none', async () => {
+  const { page, send } = await withTopic('clicks')
+  await send([{ key: 'ABCD', value: 'v', timestamp: '-1' }])
+  await visit(page, 'streams/clicks?key=1094861636')
+  await sees(page, 'Found 1 in 1 message.')
+  expect(await page.getByRole('row', { name: /ABCD/ }).innerText()).not.toContain('1969')
+})
+
+it('A user who may only observe is told that a job has a result', async () => {
+  const password = 'a-token-that-nobody-guesses-in-time'
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: [password] }, 1))
+  const client = await mesh.client('n1', { token: password })
+  await client.admin.setUser('ann', { password, rights: { observe: true } })
+  const jobs = client.queue('jobs')
+  await jobs.declare({ results: { ttlMs: 3_600_000 } })
+  const { id } = await jobs.send(1)
+  await (await jobs.receive())[0]!.ack({ result: 'confidential' })
+  const page = await openDashboard(mesh.url('n1'), `messages/${id}`)
+  await logIn(page, 'ann', password)
+  await sees(page, 'Result in jobs')
+  expect(await page.getByRole('main').innerText()).not.toMatch(/confidential|expired/)
+})
+
+it('The names of limits stay on one line', async () => {
+  const { page } = await start()
+  await go(page, 'Limits')
+  await sees(page, 'redisGroups')
+  const lines = await page.locator('tbody td:first-child').evaluateAll((cells) =>
+    cells.map((cell) => {
+      const range = document.createRange()
+      range.selectNodeContents(cell)
+      return range.getClientRects().length
+    }),
+  )
+  expect(new Set(lines)).toEqual(new Set([1]))
+})
+
+it('Stalled Kafka groups are sorted by their highest possible lag, and an unknown one is a lower bound', async () => {
+  const { client, page } = await start()
+  const [orders, raw] = [client.stream('orders'), RawClient.of(client)]
+  await orders.declare({ retention: 'forever', partitions: 2 })
+  await Promise.all(Array.from({ length: 40 }, (_, n) => orders.append('new', n, { key: `${n}` })))
+  const { partitions } = await orders.stats({ consistent: true })
+  for (const [group, lags] of [
+    ['known', [2, 0]],
+    ['unknown', [1]],
+  ] as const) {
+    const offsets = lags.map((lag, partition) => ({
+      stream: 'orders',
+      partition,
+      offset: partitions[partition]!.next - lag,
+      metadata: '',
+    }))
+    await raw.command({ type: 'commitOffsets', group, member: '', generation: -1, offsets })
+  }
+  await visit(page, '?stalledMs=0')
+  await sees(page, '2 messages behind')
+  expect(await page.locator('.problems li').first().innerText()).toContain('At least 1 message behind')
+})

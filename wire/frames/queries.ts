@@ -97,7 +97,7 @@ export interface QueryTypes {
   redisKey: [Pick<SortedPaging, 'max' | 'offset'>, RedisKeyContent | null]
   /** The Redis ids at these offsets of a stream on disk. Empty unless the stream belongs to Redis or has its groups. */
   entryIds: [{ readonly offsets?: readonly number[] }, string[]]
-  /** The offset of the first entry from this id on. In a stream in memory it is the number of earlier entries. */
+  /** The offset of the entry with this id, or NotFound. In a stream in memory it is the number of earlier entries. */
   entryOffset: [{ readonly entryId?: string }, number]
   bullmqFailedJobs: [Pick<SortedPaging, 'max' | 'offset'>, BullmqFailedJobs]
   bullmqQueues: [Pick<SortedPaging, 'max' | 'offset' | 'search'>, BullmqQueuePage]
@@ -743,6 +743,8 @@ export interface QueuePage {
   readonly total: number
   /** The queues on this page, in the requested order. */
   readonly queues: readonly QueueRow[]
+  /** The messages in the queues on all pages. Absent if no queue matches, and from nodes of release 0.7.0. */
+  readonly messages?: Readonly<Record<'ready' | 'unsettled' | 'delayed' | 'blocked', number>>
 }
 
 /** A client that is connected to any node of the cluster. */

@@ -12,11 +12,14 @@ export interface KeyReader {
   fieldOf(hash: string, field: string): string | undefined
   countBelow(sortedSet: string, score: number): number
   lowestScoreOf(sortedSet: string): number | undefined
-  /** Returns the names of the keys that consist of `prefix` and one of `count` members, from the highest but `skipped` down. */
+  /** Skips the `skipped` highest members, and returns the next `count` as names of keys that begin with `prefix`. */
   highestKeysOf(sortedSet: string, count: number, prefix: string, skipped?: number): string[]
   /** A number that changes with each write to the key. */
   revisionOf(name: string): number | undefined
 }
+
+/** The field of a job with a JSON array of its stack traces, the oldest first. */
+export const TRACES_FIELD = 'stacktrace'
 
 const META = ':meta'
 const NAME_CHARS_MAX = 512
@@ -133,11 +136,26 @@ export function timeOfJobField(field: string | undefined, value = ''): number | 
  * trace and may keep only some traces, so the attempts are named only if each has one.
  */
 export function tracesOfJobField(field: string | undefined, value: string, attempts: number): string[] | undefined {
-  if (field !== 'stacktrace') return undefined
+  if (field !== TRACES_FIELD) return undefined
   try {
     const traces = JSON.parse(value) as unknown[]
     const titleOf = (n: number) => (traces.length === attempts ? `Attempt ${n}` : `Trace ${n} of ${traces.length}`)
-    return traces.map((trace, i) => `${titleOf(i + 1)}: ${trace}`).reverse()
+    return traces.flatMap((trace, i) => (trace ? `${titleOf(i + 1)}: ${trace}` : [])).reverse()
+  } catch {
+    return undefined
+  }
+}
+
+/** Keeps `charsMax` characters of the newest traces, and empties the others. Undefined unless these are traces. */
+export function newestTraces(json: string, charsMax: number): string | undefined {
+  try {
+    let left = charsMax
+    const kept = (JSON.parse(json) as string[]).reverse().map((trace) => {
+      const start = trace.substring(0, left)
+      left -= start.length
+      return start
+    })
+    return JSON.stringify(kept.reverse())
   } catch {
     return undefined
   }

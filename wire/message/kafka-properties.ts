@@ -1,7 +1,13 @@
-/** The message property `kafka`, whose layout node/record-batches/message.ts describes. */
+/**
+ * The message property `kafka`, which keeps what a message has no exact field for:
+ *
+ *     u8 flags | f64 timestamp | varint length and bytes of the key, if flagged | the headers as the record had them
+ */
 import { viewOf } from '../frame.ts'
+import { VarintReader } from './varint-reader.ts'
 
 const decoder = new TextDecoder()
+const NO_TIMESTAMP = -1
 
 /** Flag: the record's timestamp is its storage time. The timestamp in the property `kafka` is ignored. */
 export const HAS_APPEND_TIME = 1
@@ -11,8 +17,8 @@ export const FIXED_BYTES = 9
 
 /** What a Kafka producer has sent, as far as the other fields of a message cannot hold it. */
 export interface KafkaFields {
-  /** The record's timestamp, which its producer may have set. */
-  readonly timestamp: Date
+  /** The record's timestamp, which its producer may have set. Absent if the record has none. */
+  readonly timestamp?: Date
   /** The record's key, if it is binary, empty or long. The message's `key` is a hash of it then. */
   readonly key?: Uint8Array
   /** All headers in their order, also those whose name repeats. */
@@ -26,29 +32,17 @@ export function kafkaFieldsOf(stored: unknown, storedMs: number): KafkaFields | 
   if (!(stored instanceof Uint8Array) || stored.length < FIXED_BYTES) return undefined
   const property = withCreationTime(stored, storedMs)
   const [flags, timestamp] = [property[0]!, new Date(viewOf(property).getFloat64(1, true))]
-  let at = FIXED_BYTES
-  const varint = (): number => {
-    for (let value = 0, factor = 1; at < property.length; factor *= 128) {
-      const byte = property[at++]!
-      value += (byte & 0x7f) * factor
-      if (byte < 0x80) return value % 2 ? -(value + 1) / 2 : value / 2
-    }
-    at = Number.NaN
-    return -1
+  const from = new VarintReader(property.subarray(FIXED_BYTES))
+  try {
+    const key = flags & HAS_KEY_BYTES ? from.field() : null
+    const headers: [string, Uint8Array | null][] = []
+    for (let left = flags & HAS_HEADERS ? from.varint() : 0; left > 0; left--)
+      headers.push([decoder.decode(from.field() ?? undefined), from.field()])
+    if (from.left > 0 || Number.isNaN(timestamp.getTime())) return undefined
+    return { ...(timestamp.getTime() !== NO_TIMESTAMP && { timestamp }), ...(key && { key }), headers }
+  } catch {
+    return undefined
   }
-  const field = (): Uint8Array | null => {
-    const length = varint()
-    if (length < 0) return null
-    at += length
-    return property.subarray(at - length, at)
-  }
-  const key = flags & HAS_KEY_BYTES ? field() : null
-  const headers: [string, Uint8Array | null][] = []
-  for (let left = flags & HAS_HEADERS ? varint() : 0; left > 0 && at <= property.length; left--)
-    headers.push([decoder.decode(field() ?? undefined), field()])
-  return at === property.length && !Number.isNaN(timestamp.getTime())
-    ? { timestamp, ...(key && { key }), headers }
-    : undefined
 }
 
 /**

@@ -40,6 +40,8 @@ export interface ConsumerGroupStats {
   readonly members: number
   /** The number of confirmed messages after the group's committed offsets. Partitions without a commit do not count. */
   readonly lag: number
+  /** Only for Kafka: the messages in partitions without a commit. The true lag is up to this much higher than `lag`. */
+  readonly uncommitted?: number
   /** The group's lag in each partition, in the order of `offsets`. */
   readonly unread: readonly number[]
   /**

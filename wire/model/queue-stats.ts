@@ -59,6 +59,8 @@ export interface BaseQueueStats {
   readonly deadLetterRefusal?: string
   /** The names of the settings that an operator has overridden. Undefined if there are none. */
   readonly overridden?: string[]
+  /** For each of these settings, the name or pattern of the override that wins. Only `queue.stats` has it. */
+  readonly overriddenBy?: Readonly<Record<string, string>>
   /** The policies that apply to the queue, and the settings that they determine. Undefined if there are none. */
   readonly policies?: PolicyStats
   /** The redrives and moves from this queue: those that run, and the latest that have ended. */

@@ -185,10 +185,10 @@ export function trustWarnings(
   const unknown = [...new Set(rules.map(issuerOfRule))].filter((issuer) => !issuers.includes(issuer))
   const ofIssuers = unknown.map((issuer) => {
     const fix = issuer === CERTIFICATE_ISSUER ? "set its option 'tls.clientCa'" : "add it to its option 'issuers'"
-    return `warning: the node ${node} does not know the issuer '${issuer}', and accepts no such login until you ${fix}`
+    return `the node ${node} does not know the issuer '${issuer}', and accepts no such login until you ${fix}`
   })
   const ofWildcards = rules
     .filter((rule) => rule.includes('*'))
-    .map((rule) => `warning: trust rules have no wildcards, so '${rule}' matches only a literal '*'`)
+    .map((rule) => `trust rules have no wildcards, so '${rule}' matches only a literal '*'`)
   return [...ofIssuers, ...ofWildcards]
 }

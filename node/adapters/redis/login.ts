@@ -41,6 +41,9 @@ export const HTTP_WORDS = new Set(['POST', 'HOST:'])
 /** The default of Redis's `tcp-keepalive`. */
 export const KEEP_ALIVE_MS = 300_000
 
+/** A session keeps this much of its client's name in the log. The list of connections asks the node for the whole. */
+const SESSION_NAME_CHARS = 60
+
 /** What the list of connections shows of a client. */
 interface ListedClient {
   readonly name: Buffer | undefined
@@ -253,7 +256,7 @@ export class ConnectionLogin {
     try {
       // `limitsOutput` exempts this client from the gateway's limit on unread output, which a single reply may exceed.
       // The adapter limits output itself: it runs no further request until the client has read its replies.
-      client = await this.#host.logIn(this.#socket, login, listedName(name), {
+      client = await this.#host.logIn(this.#socket, login, listedName(name).slice(0, SESSION_NAME_CHARS), {
         limitsOutput: true,
         clientName: () => listedName(this.#listed?.name?.toString() ?? ''),
         openedMs: this.#listed?.details.openedMs,
@@ -283,5 +286,5 @@ export class ConnectionLogin {
 }
 
 function listedName(name: string): string {
-  return `redis ${name}`.trim().slice(0, 60)
+  return `redis ${name}`.trim()
 }

@@ -237,18 +237,24 @@ async function countWorkers(client: Client, queue: string, consumers: number): P
   return Number(history.some(({ at, delivered }) => at.getTime() > sinceMs && delivered > 0))
 }
 
-type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
+interface Lag extends Pick<QueueRow, 'queue' | 'oldestAgeMs'> {
+  /** Set for a Kafka group with messages in partitions without a commit. */
+  readonly isUnknown?: boolean
+  readonly hasNoCommit?: boolean
+}
 
 /** Returns the queue or consumer group that has the longest-waiting message. */
 async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
   const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
   const lags: Lag[] = queue === undefined ? [] : [queue]
-  for (const { stream, group, oldestMs } of await client.admin.consumerGroups()) {
+  for (const { stream, group, oldestMs, uncommitted, offsets } of await client.admin.consumerGroups()) {
     if (name !== undefined && name !== group && name !== `${stream}.${group}`) continue
-    lags.push({ queue: group, ...(oldestMs !== undefined && { oldestAgeMs: Math.max(0, Date.now() - oldestMs) }) })
+    const age = oldestMs !== undefined && { oldestAgeMs: Math.max(0, Date.now() - oldestMs) }
+    lags.push({ queue: group, ...age, isUnknown: uncommitted !== undefined, hasNoCommit: offsets.length === 0 })
   }
   if (name !== undefined && lags.length === 0) throw new MeshError('NotFound', `there is no queue '${name}'`)
-  return lags.sort((a, b) => (b.oldestAgeMs ?? -1) - (a.oldestAgeMs ?? -1))[0]
+  const rank = ({ oldestAgeMs, isUnknown }: Lag) => oldestAgeMs ?? (isUnknown ? -1 : -2)
+  return lags.sort((a, b) => rank(b) - rank(a))[0]
 }
 
 async function checkLag(name: string | undefined, options: Thresholds): Promise<CheckResult> {
@@ -257,6 +263,12 @@ async function checkLag(name: string | undefined, options: Thresholds): Promise<
   const { warning, critical } = options
   const perfData = { age: [`${seconds}s`, warning, critical] }
   const queueName = name ?? row?.queue
+  if (row?.isUnknown && row.oldestAgeMs === undefined) {
+    // A healthy group that starts at the end never commits in an idle partition, so that alone raises no alarm.
+    const state = name !== undefined && row.hasNoCommit && !options.missingOk ? UNKNOWN : 0
+    const text = `no message is known to wait, but the group '${row.queue}' has partitions without a commit`
+    return { state, text, perfData: { age: ['U', warning, critical] } }
+  }
   if (row?.oldestAgeMs === undefined)
     return { state: 0, text: `no message waits${name ? ` in '${name}'` : ''}`, perfData }
   return { state: stateOf(seconds, options), text: `a message has waited in '${queueName}' for ${seconds} s`, perfData }

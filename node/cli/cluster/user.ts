@@ -269,7 +269,9 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
   const trust = trustChangesOf(options)
   const isRevoking = dropToken !== undefined || dropAccessKey !== undefined || dropTrust !== undefined || !password
   const secrets: UserChanges =
-    isRevoking && !options.newToken && !options.newPasswordFile && !options.scram ? {} : await secretsOf(options)
+    isRevoking && !options.newToken && !options.newPasswordFile && options.scram === undefined
+      ? {}
+      : await secretsOf(options)
   const changes: UserChanges = {
     ...secrets,
     trust,
@@ -305,7 +307,7 @@ async function setUser(
   // Warnings are muted, because creating the first user or changing the caller's own credentials ends this connection.
   muteWarnings(client)
   await admin.setUser(name, { ...changes, ...(key && { accessKeys: { ...changes.accessKeys, [key.id]: true } }) })
-  for (const warning of warnings) printNote(warning)
+  for (const warning of warnings) printNote(`warning: ${warning}`)
   return key
 }
 
@@ -381,7 +383,8 @@ async function secretsOf({
   trust,
 }: SecretOptions): Promise<Pick<UserChanges, 'password' | 'scram' | 'tokens'>> {
   const tokens = newToken === undefined ? {} : { [newToken]: randomBytes(TOKEN_BYTES).toString('base64url') }
-  if ((newToken !== undefined || accessKey || trust) && newPasswordFile === undefined && !scram) return { tokens }
+  if ((newToken !== undefined || accessKey || trust) && newPasswordFile === undefined && scram === undefined)
+    return { tokens }
   return { password: await readNewPassword(newPasswordFile), scram, tokens }
 }
 

@@ -9,6 +9,7 @@ import { isUtf8 } from 'node:buffer'
 import { type Command, Option } from 'commander'
 import type { Message, StoredMessage, StreamMessage } from '../../../client/index.ts'
 import { type Task, type TaskMessage, taskOf, taskText } from '../../../wire/frameworks/task.ts'
+import { headersOf, keyText } from '../../../wire/message/record-fields.ts'
 import { mayLoseDigits, parseKeepingDigits } from '../../../wire/values/json-digits.ts'
 import { isJson } from './body.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
@@ -25,7 +26,7 @@ export type PrintMessage = (message: Printable, task?: Task) => Promise<void>
 type Printable = StoredMessage & Pick<Message, 'partition' | 'offset'>
 
 const JSON_FIELDS =
-  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor, partition, offset, deadLetters and task if there are any'
+  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor, partition, offset, kafka, deadLetters and task if there are any'
 
 export function addPrintOptions(command: Command, jsonFields = JSON_FIELDS): Command {
   return command
@@ -49,7 +50,8 @@ export function printerOf({ json, raw }: PrintOptions): PrintMessage {
 }
 
 function printAsText(message: Printable, task?: Task): Promise<void> {
-  const { id, key, dedupId, correlationId, attempt, headers, partition, offset } = message
+  const { id, dedupId, correlationId, attempt, partition, offset } = message
+  const { key, headers } = keyAndHeadersOf(message)
   const details = describeDetails(headers, {
     id,
     key,
@@ -88,7 +90,8 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
     })
   }
   if (message.deleted) return printLine(`${partition}:${offset} (the key ${key} is deleted)`)
-  const details = describeDetails(headers, { id, key, correlationId })
+  const shown = keyAndHeadersOf(message)
+  const details = describeDetails(shown.headers, { id, key: shown.key, correlationId })
   const text = message.kafka?.isTombstone ? '(tombstone)' : (textIn(body) ?? describeBody(body))
   return printLine(`${partition}:${offset} ${topic} ${text}${taskLine(message)}${details}`)
 }
@@ -107,14 +110,22 @@ function textIn(body: unknown): string | undefined {
   return /[\n\r]/.test(text) ? JSON.stringify(text) : escapeControls(text)
 }
 
+/** Those of a Kafka record are shown as its producer has sent them. */
+export function keyAndHeadersOf(message: Pick<StoredMessage, 'key' | 'headers' | 'kafka'>) {
+  const textOf = (value: unknown) =>
+    message.kafka && value instanceof Uint8Array ? (textIn(value) ?? describeBody(value, true)) : formatBody(value)
+  const headers = headersOf(message).map(([name, value]) => [name, textOf(value)] as const)
+  return { key: keyText(message, textOf), headers }
+}
+
 /** Formats the indented lines that a terminal shows below a message's body. */
 export function describeDetails(
-  headers: StoredMessage['headers'],
+  headers: readonly (readonly [string, unknown])[],
   fields: Readonly<Record<string, string | number | undefined>> = {},
 ): string {
   if (!process.stdout.isTTY) return ''
   const defined = Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : `${name} ${value}`))
-  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${formatBody(value)}`)
+  const lines = headers.map(([name, value]) => `${name}: ${formatBody(value)}`)
   if (defined.length > 0) lines.unshift(defined.join(', '))
   return lines.map((line) => `\n  ${escapeControls(line)}`).join('')
 }
@@ -128,8 +139,8 @@ export function messageAsJson(message: Printable, task = taskOf(message)): objec
   const body = bodyOf(message)
   const deadLetters = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
   const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
-  const { dedupId, scheduledFor, partition, offset } = message
-  return { ...fields, ...deadLetters, dedupId, scheduledFor, partition, offset, task }
+  const { dedupId, scheduledFor, partition, offset, kafka } = message
+  return { ...fields, ...deadLetters, dedupId, scheduledFor, partition, offset, kafka, task }
 }
 
 export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | 'raw'>): Promise<void> {

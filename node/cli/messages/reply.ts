@@ -62,7 +62,7 @@ async function answerRequests(
     // A request is answered even if printing it fails. The failure aborts `outputFailed`, which ends the command.
     const printed = options.json
       ? printJson({ topic, headers, body })
-      : printLine(`${topic} ${describeBody(body)}${describeDetails(headers)}`)
+      : printLine(`${topic} ${describeBody(body)}${describeDetails(Object.entries(headers))}`)
     await printed.catch(() => {})
     answered += 1
     if (answered >= count) finish()

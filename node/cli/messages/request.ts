@@ -80,7 +80,7 @@ and the thrown error as cause: name, message, code, data.`,
 
 function printReply(reply: Message, { json, raw }: RequestCommandOptions): Promise<void> {
   if (json) return printJson(replyAsJson(reply))
-  return raw ? printRaw(reply) : printLine(formatBody(bodyOf(reply)) + describeDetails(reply.headers))
+  return raw ? printRaw(reply) : printLine(formatBody(bodyOf(reply)) + describeDetails(Object.entries(reply.headers)))
 }
 
 async function printResults(

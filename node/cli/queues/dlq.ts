@@ -1,6 +1,12 @@
 /** `meshmq dlq`: counts, shows, redrives and deletes dead letters, which are messages that have failed permanently. */
 import { type Command, Option } from 'commander'
-import { type Letter, letterOf, type Step, stepsToDelete, stepsToRedrive } from '../../../client/chosen-dead-letters.ts'
+import {
+  type DeadLetterRef,
+  deadLetterRefOf,
+  type Step,
+  stepsToDelete,
+  stepsToRedrive,
+} from '../../../client/chosen-dead-letters.ts'
 import type {
   Client,
   DeadLetterCount,
@@ -300,9 +306,9 @@ async function choose(client: Client, options: DlqOptions & Filter, signal: Abor
   const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEAD_LETTERS)
   const others = sum(counts) - sum(chosen)
   if (options.error === undefined) return { chosen, count: sum(chosen), others }
-  const letters: Letter[] = []
+  const letters: DeadLetterRef[] = []
   const sources = queuesOf(chosen).map((queue): Source => [queue, filterOf(options)])
-  for await (const row of withError(client, sources, options.error, signal)) letters.push(letterOf(row))
+  for await (const row of withError(client, sources, options.error, signal)) letters.push(deadLetterRefOf(row))
   return { chosen, letters, count: letters.length, others }
 }
 

@@ -1,7 +1,14 @@
 /** `meshmq group`: creates the groups of streams, shows their lag, and moves their cursors. */
 
 import { type Command, Option } from 'commander'
-import type { Client, ConsumerGroupStats, GroupStats, QueueStats, StreamStats } from '../../../client/index.ts'
+import type {
+  Client,
+  ConsumerGroupStats,
+  GroupStats,
+  QueueStats,
+  SeekResult,
+  StreamStats,
+} from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { GROUP_KINDS, type GroupKind } from '../../../wire/model/management/groups.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -83,6 +90,15 @@ function ageOf(oldestMs: number | undefined): number {
   return oldestMs === undefined ? 0 : Math.max(0, Math.round(Date.now() - oldestMs))
 }
 
+/** The lag of a Kafka group is unknown in partitions without a commit, so it is a range then, such as `3..12`. */
+function lagText(lag: number, uncommitted: number | undefined): string {
+  return uncommitted === undefined ? `${lag}` : `${lag}..${lag + uncommitted}`
+}
+
+function lagFieldsOf({ lag, uncommitted, lagMs }: ReturnType<typeof consumerGroupRowOf>) {
+  return { lag: lagText(lag, uncommitted), seconds: uncommitted && lag === 0 ? '-' : Math.floor(lagMs / 1000) }
+}
+
 async function consumerGroupsOf(client: Client, stream: string | undefined, options: Flags) {
   return (await client.admin.consumerGroups({ stream, consistent: !options.local })).map(consumerGroupRowOf)
 }
@@ -105,8 +121,9 @@ async function listGroups(stream: string | undefined, options: Flags): Promise<v
   const rows = groups.map(({ stream, group, lag, lagMs, unsettled, missed, consumers, match }) => {
     return [stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, match.join(' '), 'sdk']
   })
-  for (const { stream, group, lag, lagMs, unsettled = '-', missed = '-', consumers, kind } of consumerGroups) {
-    rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, '', kind])
+  for (const row of consumerGroups) {
+    const { stream, group, unsettled = '-', missed = '-', consumers, kind } = row
+    rows.push([stream, group, ...Object.values(lagFieldsOf(row)), unsettled, missed, consumers, '', kind])
   }
   const heads = ['STREAM', 'GROUP', 'LAG', 'SECONDS', 'IN-FLIGHT', 'MISSED', 'CONSUMERS', 'MATCH']
   // Add the column KIND only if it is needed to tell two groups apart. Existing scripts expect MATCH to be the last
@@ -174,30 +191,9 @@ async function showLag(stream: string, name: string, options: Flags): Promise<vo
   )
 }
 
-async function printConsumerGroup(
-  {
-    group,
-    state,
-    consumers,
-    lag,
-    lagMs,
-    missed,
-    offsets,
-    unread,
-    unsettled,
-    kind,
-  }: ReturnType<typeof consumerGroupRowOf>,
-  partitions: Partitions,
-): Promise<void> {
-  const fields = {
-    state,
-    consumers,
-    lag,
-    seconds: Math.floor(lagMs / 1000),
-    missed,
-    'in flight': unsettled ?? '-',
-    kind,
-  }
+async function printConsumerGroup(row: ReturnType<typeof consumerGroupRowOf>, partitions: Partitions): Promise<void> {
+  const { group, state, consumers, missed, offsets, unread, unsettled, kind } = row
+  const fields = { state, consumers, ...lagFieldsOf(row), missed, 'in flight': unsettled ?? '-', kind }
   await printTable(['GROUP', group], Object.entries(fields), ['GROUP'])
   await printOffsets(offsets, partitions, unread)
 }
@@ -208,9 +204,10 @@ async function printOffsets(
   unread: readonly number[],
 ): Promise<void> {
   await printLine('')
-  const rows = offsets.map(({ partition, offset }, i) => {
-    const { next = offset } = partitions[partition] ?? {}
-    return [partition, offset, next, offset < 0 ? '-' : unread[i]!]
+  const known = new Map(offsets.map(({ partition, offset }, i) => [partition, { offset, count: unread[i]! }]))
+  const rows = partitions.map(({ next }, partition) => {
+    const { offset, count } = known.get(partition) ?? { offset: -1, count: 0 }
+    return offset < 0 ? [partition, '-', next, '-'] : [partition, offset, next, count]
   })
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }
@@ -227,17 +224,18 @@ async function seekGroup(stream: string, name: string, options: Flags & StartOpt
   const to = startOf(options)
   if (to === undefined) throw new MeshError('Validation', 'a seek needs --from, --offset, --time or --after')
   const { dryRun = false, json, yes } = options
-  const result = await withClient(options, async (client) => {
+  await withClient(options, async (client) => {
     const group = { stream, group: name, kind: options.kind }
     if (group.kind === undefined && !json) await noteAmbiguity(client, stream, name)
+    // The seek itself reports why a group cannot be read.
+    const details = await client.admin.group(group).catch(() => undefined)
+    const change = ({ before, after }: SeekResult) =>
+      `from ${lagText(before, details?.uncommitted)} to ${after} messages`
     if (!dryRun && !yes && process.stdin.isTTY) {
-      const { before, after } = await client.admin.seekGroup(group, to, { dryRun: true })
-      await confirm(`Change the lag of the group '${name}' of '${stream}' from ${before} to ${after} messages?`)
+      const plan = await client.admin.seekGroup(group, to, { dryRun: true })
+      await confirm(`Change the lag of the group '${name}' of '${stream}' ${change(plan)}?`)
     }
-    return await client.admin.seekGroup(group, to, { dryRun })
+    const result = await client.admin.seekGroup(group, to, { dryRun })
+    await (json ? printJson(result) : printLine(`the lag ${dryRun ? 'would change' : 'has changed'} ${change(result)}`))
   })
-  if (json) return printJson(result)
-  await printLine(
-    `the lag ${dryRun ? 'would change' : 'has changed'} from ${result.before} to ${result.after} messages`,
-  )
 }

@@ -1,8 +1,7 @@
 /** Formats messages with their state in a queue, and their errors, for `meshmq message` and `meshmq dlq show`. */
 import type { DeadLetter, LastError, ListedMessage, MessageState } from '../../../client/index.ts'
 import { type Task, taskText } from '../../../wire/frameworks/task.ts'
-import { formatBody } from '../io/output.ts'
-import { bodyOf, describeBody, messageAsJson } from '../io/print-message.ts'
+import { bodyOf, describeBody, keyAndHeadersOf, messageAsJson } from '../io/print-message.ts'
 import { type Rows, tableLines } from '../io/table.ts'
 import { escapeControls, oneLine } from '../io/terminal-text.ts'
 
@@ -42,16 +41,28 @@ function dedupFieldsOf({ dedupId, holdsDedupId, processingList }: ListedMessage)
 
 export function describeListed(message: ListedMessage, task: Task | undefined): string {
   const { id, state, topic, timestamp, dueAt, since, until, client, node, attempt, failures, lastError } = message
-  const { key, priority, correlationId, contentType, scheduledFor, headers, deadLetters } = message
+  const { priority, correlationId, contentType, scheduledFor, deadLetters, kafka } = message
+  const { key, headers } = keyAndHeadersOf(message)
   const fields = Object.entries({
-    ...{ state, topic, published: timestamp, scheduledFor, dueAt, since, until, client, node },
+    ...{
+      state,
+      topic,
+      published: timestamp,
+      kafkaTimestamp: kafka?.timestamp,
+      scheduledFor,
+      dueAt,
+      since,
+      until,
+      client,
+      node,
+    },
     ...{ attempt, failures, key, ...dedupFieldsOf(message), priority, correlationId, contentType },
   })
   const rows = [
     ...fields.flatMap(([name, value]) => {
       return value === undefined ? [] : [[name, value instanceof Date ? value.toISOString() : String(value)]]
     }),
-    ...Object.entries(headers).map(([name, value]) => ['header', `${name}: ${formatBody(value)}`]),
+    ...headers.map(([name, value]) => ['header', `${name}: ${value}`]),
     ...(task === undefined ? [] : [['task', escapeControls(taskText(task))]]),
     ['body', describeBody(bodyOf(message))],
   ]

@@ -196,7 +196,9 @@ async function printQueues(queues: readonly QueueStats[]): Promise<void> {
 async function showQueue(name: string, options: QueueCommandOptions): Promise<void> {
   const stats = await withClient(options, (client) => client.queue(name).stats({ consistent: options.local !== true }))
   if (options.json) return printJson(stats)
-  const fields = Object.entries(stats).filter(([key]) => !['queue', 'redrives', 'boundTo', 'policies'].includes(key))
+  const fields = Object.entries(stats).filter(
+    ([key]) => !['queue', 'redrives', 'boundTo', 'policies', 'overriddenBy'].includes(key),
+  )
   const rows = fields.map(([key, value]) => {
     // Explain `unsettled` in the value instead of renaming the row, since scripts find rows by their JSON field names.
     if (key === 'unsettled') return [key, `${value} (in flight)`]

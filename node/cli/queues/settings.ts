@@ -68,22 +68,28 @@ function addDeclareCommand(queue: Command): void {
       return withClient(options, async (client) => {
         await client.queue(name).declare(Object.fromEntries(entries))
         for (const pattern of bind) await client.queue(name).bind(pattern)
-        if (entries.length > 0) await noteOverrides(client, name, entries)
+        if (entries.length > 0)
+          await noteOverrides(
+            client,
+            name,
+            entries.map(([setting]) => setting),
+          )
       })
     },
   )
 }
 
-async function noteOverrides(client: Client, name: string, declared: readonly [string, unknown][]): Promise<void> {
-  // The queue is declared, also if the user may not see its stats.
+async function noteOverrides(client: Client, name: string, settings: readonly string[]): Promise<void> {
+  // The change is made, also if the user may not see the queue's stats, or `name` is a pattern.
   const stats = await client
     .queue(name)
     .stats({ consistent: true })
     .catch(() => undefined)
-  for (const [setting] of declared) {
+  for (const setting of settings) {
     if (!stats?.overridden?.includes(setting)) continue
     const value = formatSetting(stats[setting as QueueSettingName], setting)
-    printNote(`an operator's override wins, so ${setting} is ${value}: see 'meshmq queue settings'`)
+    const source = stats.overriddenBy === undefined ? '' : ` for '${stats.overriddenBy[setting]}'`
+    printNote(`an operator's override${source} wins, so ${setting} is ${value}: see 'meshmq queue settings'`)
   }
 }
 
@@ -130,7 +136,10 @@ export function addSettingCommands(queue: Command): void {
     .argument('[setting...]', `any of ${changeable.join(', ')}`)
     .addHelpText('after', example("meshmq queue unset 'billing.#'"))
   addSessionOptions(unset).action((name: string, settings: typeof changeable, options: SessionOptions) =>
-    withClient(options, (client) => client.admin.unsetQueues(name, settings.length === 0 ? undefined : settings)),
+    withClient(options, async (client) => {
+      await client.admin.unsetQueues(name, settings.length === 0 ? undefined : settings)
+      await noteOverrides(client, name, settings.length === 0 ? changeable : settings)
+    }),
   )
   const list = queue
     .command('settings')

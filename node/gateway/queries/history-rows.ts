@@ -9,6 +9,17 @@ export type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 
 
 export type Depths = Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed' | 'blocked'>
 
+export function noDepths(): Record<keyof Depths, number> {
+  return { ready: 0, unsettled: 0, delayed: 0, blocked: 0 }
+}
+
+export function addDepths(sum: Record<keyof Depths, number>, queue: Required<Depths>): void {
+  sum.ready += queue.ready
+  sum.unsettled += queue.unsettled
+  sum.delayed += queue.delayed
+  sum.blocked += queue.blocked
+}
+
 export function depthsOf({ ready, unsettled, delayed, blocked }: Required<Depths>): Depths {
   return blocked === 0 ? { ready, unsettled, delayed } : { ready, unsettled, delayed, blocked }
 }

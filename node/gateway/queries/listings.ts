@@ -21,6 +21,7 @@ import type { Machine, QueueView, SessionInfo } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import { EntryTimes } from './entry-times.ts'
 import type { Progress } from './health/progress.ts'
+import { addDepths, noDepths } from './history-rows.ts'
 import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
 import { BullmqQueues } from './redis/bullmq.ts'
 import { TopK } from './top-k.ts'
@@ -154,8 +155,10 @@ export class Listings {
     const [selection, groups] = [topKOf(query, byName), topKOf(query, byName)]
     const only = query.name ? machine.queues.get(query.name) : undefined
     const all = query.name ? (only === undefined ? [] : [only]) : machine.queues.all()
+    const messages = noDepths()
     await inSlices(clock, all, (queue) => {
       if (!fits(queue.name) || !isVisible(queue.name)) return
+      addDepths(messages, queue)
       // Queues are sorted by age using log indexes, which a stream group's unread messages lack. So groups with unread
       // messages are sorted separately, by timestamp.
       const oldestMs = query.sort === 'age' ? queue.oldestInStreamMs : undefined
@@ -169,7 +172,8 @@ export class Listings {
     const [queueRows, groupRows] = [selection.take(skipped), groups.take(0)].map((rows) => rows.map(({ row }) => row))
     const merged = await this.#mergeByAge(queueRows!, groupRows!, query.descending)
     const chosen = merged.slice(offset - skipped).slice(0, pageSizeOf(query))
-    return { total: selection.total + groups.total, queues: await this.#queueRows(machine, chosen) }
+    const total = selection.total + groups.total
+    return { total, queues: await this.#queueRows(machine, chosen), ...(total > 0 && { messages }) }
   }
 
   /** Both lists must already be sorted by the age of their oldest messages. */

@@ -182,6 +182,11 @@ export class QueryPermissions {
     return redrives.filter(({ user }) => user === this.session.principal)
   }
 
+  /** A Redis stream in memory is a key, and no stream of the cluster. */
+  requireEntries(name: string): void {
+    this.session.require(this.#machine.streams.idOf(name) === undefined ? 'read' : 'read stream', name)
+  }
+
   requireMessages(queue: string): void {
     if (!this.reads(queue)) this.refuseMessages(queue)
   }

@@ -9,7 +9,17 @@ import type { Machine, QueueView } from '../../machine/index.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Traffic } from '../traffic.ts'
 import { Progress } from './health/progress.ts'
-import { type Counters, type Depths, depthsOf, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
+import {
+  addDepths,
+  type Counters,
+  type Depths,
+  depthsOf,
+  keepRow,
+  noDepths,
+  perSecond,
+  ratesBetween,
+  SAMPLE_MS,
+} from './history-rows.ts'
 import { QueueHistories } from './queue-histories.ts'
 
 export interface RateHistoryOptions {
@@ -173,17 +183,14 @@ async function takeSample(
   const rates = last === undefined ? undefined : new Map<number, QueueRates>()
   const ids: number[] = []
   const counters: number[] = []
-  const waiting = { ready: 0, unsettled: 0, delayed: 0, blocked: 0 }
+  const waiting = noDepths()
   let row = 0
   await inSlices(clock, machine.queues.all(), (queue) => {
     const { id, published, delivered, settled, failedDeliveries } = queue
     const ended = delivered - queue.unsettled
     ids.push(id)
     counters.push(published, delivered, settled, ended, failedDeliveries)
-    waiting.ready += queue.ready
-    waiting.unsettled += queue.unsettled
-    waiting.delayed += queue.delayed
-    waiting.blocked += queue.blocked
+    addDepths(waiting, queue)
     if (last === undefined) return
     // Find this queue in the previous sample by scanning forward. Both samples list the queues in the same order,
     // except for deleted queues and for new ones at the end.

@@ -105,7 +105,7 @@ export function* consumerGroupRows(
     let [bytes, partitions] = [0, 0]
     for (const { group, stream, offsets } of row) {
       bytes += STATS_BYTES_MIN + group.length + stream.length + ROUTE_BYTES_MIN * offsets.length
-      partitions += offsets.length
+      partitions += machine.streams.partitionsOf(stream)?.partitions.length ?? offsets.length
     }
     if (row.length > 0) yield { name: machine.consumerGroups.cursorAfter(row.at(-1)!), row, bytes, partitions }
   }

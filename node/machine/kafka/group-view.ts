@@ -4,7 +4,7 @@ import { MEMBERS_LISTED_MAX } from '../../../wire/model/management/groups.ts'
 import type { GroupSource, GroupView } from '../queries/group-view.ts'
 import { deny } from '../routing/authorize.ts'
 import type { State, Stream } from '../state/state.ts'
-import { statsOf } from './lag.ts'
+import { statsOf, streamsOf } from './lag.ts'
 import { CHARACTERS_PER_WORK, peekClassicAssignment, peekClassicTopics } from './rules/classic-metadata.ts'
 import type { KafkaGroup, Member } from './state/groups.ts'
 import { groupNamed, kafkaOf } from './state/kafka.ts'
@@ -23,16 +23,6 @@ export const kafkaGroupSource: GroupSource = {
     const [stream, group] = [state.streams.get(streamName), groupNamed(state, name)]
     return stream && group && streamsOf(state, group).has(streamName) ? viewOf(state, group, stream) : undefined
   },
-}
-
-/**
- * The streams in which the group has offsets, or to which it subscribes. The members of a classic group nearly always
- * have the same subscription, so only the first one is decoded.
- */
-function streamsOf(state: State, { offsets, assignment, members, protocolType }: KafkaGroup): Set<string> {
-  const [member] = protocolType === 'consumer' ? members.values() : []
-  const subscribed = assignment?.streams.keys() ?? peekClassicTopics(state, member?.protocols[0]?.metadata ?? '')
-  return new Set([...offsets.keys(), ...subscribed])
 }
 
 /** Unlike `streamsOf`, this decodes the subscription of every member, since a deletion depends on it. */
@@ -66,16 +56,13 @@ function viewOf(state: State, group: KafkaGroup, stream: Stream): GroupView {
       return positions
     },
     summary() {
-      const { lag, missed = 0, oldestMs } = statsOf(group, stream)
-      let uncommitted = 0
-      for (const [number, partition] of stream.partitions.entries())
-        if ((committed?.get(number)?.offset ?? -1) < 0) uncommitted += partition.countFrom(partition.first)
+      const { lag, uncommitted, missed = 0, oldestMs } = statsOf(group, stream)
       return {
         kind: 'kafka',
         stream: stream.name,
         group: name,
         lag,
-        ...(uncommitted > 0 && { uncommitted }),
+        ...(uncommitted !== undefined && { uncommitted }),
         missed,
         members: members.size,
         ...(oldestMs !== undefined && { oldestMs }),

@@ -26,12 +26,13 @@ export function* consumerGroupStats(state: State, after = '', only?: string): Ge
   for (const name of [...names].filter((each) => each >= afterGroup).sort()) {
     const last = name === afterGroup ? afterStream : ''
     if (last === undefined) continue
-    const all = only === undefined ? new Set(protocols.flatMap((lags) => [...lags.streamsOf(name)])) : [only]
+    const read = protocols.map((lags) => new Set(lags.streamsOf(name)))
+    const all = only === undefined ? new Set(read.flatMap((each) => [...each])) : [only]
     const streams = [...all].filter((stream) => stream > last).sort()
     // Yield an empty list for a group without streams, so that the caller can pause after every group.
     for (let i = 0; i === 0 || i < streams.length; i += PART_STREAMS) {
       yield streams.slice(i, i + PART_STREAMS).flatMap((stream) => {
-        const rows = protocols.flatMap((lags) => lags.statsOf(name, stream) ?? [])
+        const rows = protocols.flatMap((lags, at) => (read[at]!.has(stream) && lags.statsOf(name, stream)) || [])
         return rows.length === 0 ? [] : rows.reduce(merged)
       })
     }

@@ -92,14 +92,27 @@ export class Overrides {
   of(queue: Named): ChangeableSettings {
     const known = this.#found.get(queue)
     if (known !== undefined) return known
-    const age = (each: Override) => this.#numbers.get(each)!
-    // Sort by rising precedence, since the merge below lets later overrides replace the settings of earlier ones.
-    const sorted = [...this.#trie.match(queue.name)].sort(
-      (a, b) => difference(specificityOf(a), specificityOf(b)) || age(a) - age(b),
+    const found: ChangeableSettings = Object.assign(
+      {},
+      ...this.#matching(queue).map((each) => settingsFor(queue, each)),
     )
-    const found: ChangeableSettings = Object.assign({}, ...sorted.map((each) => settingsFor(queue, each)))
     this.#found.set(queue, found)
     return found
+  }
+
+  /** For each overridden setting of the queue, the name or pattern of the override that wins. */
+  sourcesOf(queue: Named): Record<string, string> {
+    return Object.fromEntries(
+      this.#matching(queue).flatMap((each) =>
+        Object.keys(settingsFor(queue, each)).map((name) => [name, each.pattern]),
+      ),
+    )
+  }
+
+  /** Sorted by rising precedence, so that a merge lets later overrides replace the settings of earlier ones. */
+  #matching({ name }: Named): Override[] {
+    const age = (each: Override) => this.#numbers.get(each)!
+    return [...this.#trie.match(name)].sort((a, b) => difference(specificityOf(a), specificityOf(b)) || age(a) - age(b))
   }
 }
 

@@ -17,8 +17,8 @@ export interface GroupProgress {
 }
 
 /**
- * Gives access to the consumer groups of one protocol (Kafka or Redis), for their lag statistics. `statsOf` returns
- * undefined if the group does not read the stream, or no longer does.
+ * Gives access to the consumer groups of one protocol (Kafka or Redis), for their lag statistics. `statsOf` takes
+ * the streams that `streamsOf` has named, and returns undefined if the group or the stream is gone.
  */
 export interface GroupLags {
   readonly groups: Iterable<string>

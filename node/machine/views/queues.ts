@@ -24,6 +24,7 @@ export class QueuesView extends View {
   readonly get = this.#byName((_, queue) => new QueueView(queue))
   readonly info = this.#byName(queueInfoOf)
   readonly stats = this.#byName(statsOf)
+  readonly overrideSources = this.#byName((state, queue) => state.overrides.sourcesOf(queue))
   readonly statsWithoutBindings = this.#byName(statsWithoutBindingsOf)
   readonly isEmptyAt = this.#byName(isEmptyAt)
   readonly needsRenewal = this.#byName(needsRenewal)

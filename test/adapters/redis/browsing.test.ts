@@ -153,15 +153,35 @@ it('The ids and offsets of entries are found in segments too, for users who may 
     '6000-1',
     '',
   ])
-  for (const [entryId, offset] of [
-    ['0-0', 0],
-    ['156-1', 77],
-    ['156-2', 78],
-    ['9000-0', 3_000],
-  ] as const)
-    expect(await raw.query('entryOffset', { name: 'sealed', entryId })).toBe(offset)
+  expect(await raw.query('entryOffset', { name: 'sealed', entryId: '156-1' })).toBe(77)
+  for (const entryId of ['0-0', '156-2', '9000-0'])
+    await expect(raw.query('entryOffset', { name: 'sealed', entryId })).rejects.toMatchObject({ code: 'NotFound' })
   await client.admin.setUser('outsider', { password: token, rights: { observe: true, read: ['other'] } })
   const outsider = RawClient.of(await mesh().client('n1', { user: 'outsider', password: token }))
   for (const what of ['entryIds', 'entryOffset', 'bullmqFailedJobs'] as const)
     await expect(outsider.query(what, { name: 'sealed' })).rejects.toMatchObject({ code: 'Forbidden' })
+})
+
+it('The ids of entries are refused for bad offsets, since they are matched by position', async () => {
+  await redisOf().xadd('few', '1-0', 'f', 'v')
+  const raw = RawClient.of(await root())
+  for (const offsets of [[-1, 0], new Array(101).fill(0)])
+    await expect(raw.query('entryIds', { name: 'few', offsets })).rejects.toMatchObject({ code: 'Validation' })
+})
+
+it('A user who may read only streams finds no entry in a key in memory', async () => {
+  await redisOf().eval("redis.call('XADD', 'inMemory', '1-0', 'f', 'v')", 0)
+  await (await root()).admin.setUser('streams', { password: token, rights: { read: ['#stream:#'] } })
+  const raw = RawClient.of(await mesh().client('n1', { user: 'streams', password: token }))
+  for (const what of ['redisKey', 'entryOffset'] as const)
+    await expect(raw.query(what, { name: 'inMemory', entryId: '1-0' })).rejects.toMatchObject({ code: 'Forbidden' })
+})
+
+it('A full page of failed jobs may have very long ids', async () => {
+  await redisOf().zadd(
+    'bull:long:failed',
+    ...Array.from({ length: 500 }, (_, n) => [n, `${n}`.padEnd(8_000, 'x')]).flat(),
+  )
+  const { jobs } = await RawClient.of(await root()).query('bullmqFailedJobs', { name: 'bull:long', max: 500 })
+  expect(jobs).toHaveLength(500)
 })

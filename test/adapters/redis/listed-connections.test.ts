@@ -36,3 +36,12 @@ it('A silent client is listed after the time for a login, with its whole age, an
   await admin.closeConnection(session)
   await closed
 })
+
+it('A long name is listed and searched whole, and a very long one is cut with a note', async () => {
+  const { mesh, admin } = await start(3_600_000)
+  const [long, longer] = [`bull:${'cXVldWU'.repeat(20)}:w:worker-17`, `${'x'.repeat(500)}-18`]
+  for (const name of [long, longer]) await redisAt(mesh).pipeline().client('SETNAME', name).set('a', 1).exec()
+  const found = async (search: string) => (await admin.connections({ search })).connections.map(({ client }) => client)
+  expect(await found(long)).toEqual([`redis ${long}`])
+  expect(await found('x-18')).toEqual([expect.stringMatching(/^redis x{100,199}…/)])
+})

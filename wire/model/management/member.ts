@@ -79,6 +79,7 @@ export interface SocketDetails {
 export type MemberQuery =
   | { readonly kind: 'resources' }
   | { readonly kind: 'describe'; readonly sessions: readonly number[] }
+  /** `withNames` also searches the names of Redis clients. Without it, a protocol's name finds only its sessions. */
   | { readonly kind: 'search'; readonly text: string; readonly withNames?: boolean }
   /** Lists the Redis connections of one user, or of all if `user` is null. Since machine version 7. */
   | { readonly kind: 'redisClients'; readonly user: string | null }

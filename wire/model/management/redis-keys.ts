@@ -34,7 +34,7 @@ export interface RedisElement {
   readonly label?: string
   /** The element, the field's value, the entry's fields as lines of `name: value`, or a piece of a string. */
   readonly value: string
-  /** True if only the first 64 KiB are given. */
+  /** True if only the first 64 KiB are given. Of a BullMQ job's `stacktrace`, those of the newest traces are given. */
   readonly isTruncated?: boolean
 }
 

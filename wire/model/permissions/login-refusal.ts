@@ -7,14 +7,11 @@ export interface LoginRefusal {
   readonly users?: readonly string[]
 }
 
-const refusals = new WeakMap<Error, LoginRefusal>()
+export class RefusedLogin extends MeshError {
+  readonly refusal: LoginRefusal
 
-export function refusedLogin(message: string, refusal: LoginRefusal): MeshError {
-  const error = new MeshError('Unauthorized', message)
-  refusals.set(error, refusal)
-  return error
-}
-
-export function refusalOf(error: Error): LoginRefusal | undefined {
-  return refusals.get(error)
+  constructor(message: string, refusal: LoginRefusal) {
+    super('Unauthorized', message)
+    this.refusal = refusal
+  }
 }

@@ -11,7 +11,7 @@ import type { MessageProperties } from '../../../../wire/message/message.ts'
 import { bodyOffsetOf } from '../../../../wire/message/raw-message.ts'
 import { binaryAt, Tag } from '../../../../wire/values/tokens.ts'
 import { ByteReader, ByteWriter, DecodeError } from '../../../record-batches/bytes.ts'
-import { isTimestamp, type KafkaRecord, readField, writeField } from '../../../record-batches/format.ts'
+import { isTimestamp, type KafkaRecord, writeField } from '../../../record-batches/format.ts'
 import { isKafkaMessage, NAME_END } from '../../../record-batches/message.ts'
 import { convertMessage } from '../../shared/body.ts'
 import { jsonOf } from '../../shared/json.ts'
@@ -67,7 +67,7 @@ function storedRecordOf(message: Uint8Array, key: Uint8Array | null, wallMs: num
   if (own.length === FIXED_BYTES) return record
   try {
     const from = new ByteReader(Buffer.from(own.buffer, own.byteOffset + FIXED_BYTES, own.length - FIXED_BYTES))
-    if (flags & HAS_KEY_BYTES) record.key = readField(from)
+    if (flags & HAS_KEY_BYTES) record.key = from.field()
     if (flags & HAS_HEADERS) record.headers = checked(from.take(from.left))
     return record
   } catch {

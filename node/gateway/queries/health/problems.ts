@@ -36,7 +36,10 @@ export function* findProblems(
   mayRead: (name: string) => boolean,
 ): Generator<undefined, Problems> {
   const [max, thresholdMs] = [pageSizeOf(query), query.stalledMs ?? STALLED_MS]
-  const groups = new Largest<GroupSummary>(max, ({ lag, inFlight = 0 }) => lag + inFlight)
+  const groups = new Largest<GroupSummary>(
+    max,
+    ({ lag, uncommitted = 0, inFlight = 0 }) => lag + uncommitted + inFlight,
+  )
   for (const group of machine.health.groups({ hasOffsets: true })) {
     const stalledMs = longest(progress.ofGroup(group)) ?? -1
     if (stalledMs >= thresholdMs) groups.add({ ...group.summary(), stalledMs })

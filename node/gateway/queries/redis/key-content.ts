@@ -1,5 +1,6 @@
 /** Answers the query `redisKey`: one page of a key's content. A page of a resident key reads only its own elements. */
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
+import { newestTraces, TRACES_FIELD } from '../../../../wire/frameworks/bullmq.ts'
 import { decodeBody, decodeMessage } from '../../../../wire/message/message.ts'
 import type { RedisElement, RedisKey, RedisKeyContent } from '../../../../wire/model/management/redis-keys.ts'
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
@@ -40,10 +41,12 @@ export async function readKey(
     if (bytes >= PAGE_BYTES) break
     const [shownLabel, shown] = [label?.slice(0, ELEMENT_BYTES_MAX), content.slice(0, ELEMENT_BYTES_MAX)]
     bytes += (shownLabel?.length ?? 0) + shown.length
+    const isCut = shown.length < content.length
+    const traces = isCut && label === TRACES_FIELD ? newestTraces(displayText(content), ELEMENT_BYTES_MAX) : undefined
     elements.push({
       ...(shownLabel !== undefined && { label: displayText(shownLabel) }),
-      value: displayText(shown),
-      ...((shown.length < content.length || shownLabel !== label) && { isTruncated: true }),
+      value: traces ?? displayText(shown),
+      ...((isCut || shownLabel !== label) && { isTruncated: true }),
     })
   }
   const next = start + elements.length

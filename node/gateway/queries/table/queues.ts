@@ -46,9 +46,10 @@ export const queueQueries = {
     audit: 'none',
     // The answer may be large, since it has all bindings of the queue.
     isLarge: true,
-    answer: ({ name }, { machine, permissions }) => ({
-      ...permissions.stats(machine.queues.stats(name) ?? noQueue(name)),
-    }),
+    answer({ name }, { machine, permissions }) {
+      const stats = permissions.stats(machine.queues.stats(name) ?? noQueue(name))
+      return { ...stats, ...(stats.overridden && { overriddenBy: machine.queues.overrideSources(name)! }) }
+    },
   },
   queues: {
     parse: { after: text },
@@ -207,7 +208,7 @@ export const queueQueries = {
         ({ name }) =>
           message !== undefined &&
           context.machine.queues.jobs(name)?.result(message) !== undefined &&
-          context.permissions.reads(name),
+          (context.permissions.seesQueue(name) || context.permissions.follows(name, [message])),
       ),
   },
   jobs: {

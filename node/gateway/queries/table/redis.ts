@@ -1,21 +1,17 @@
 /** The queries with which operators look at Redis's keys, and at the queues that BullMQ keeps in them. */
 
 import { failedJobsOf, stateKeyOf } from '../../../../wire/frameworks/bullmq.ts'
-import { isCount } from '../../../../wire/guards.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { count, text } from '../../query-fields.ts'
 import { deniedReads } from '../audit.ts'
 import { pageSizeOf } from '../listings.ts'
-import { filteredListing, type Permission } from '../permissions.ts'
+import { filteredListing } from '../permissions.ts'
 import { BullmqQueues, readerOf } from '../redis/bullmq.ts'
 import { entryIds, entryOffset } from '../redis/entry-ids.ts'
 import { readKey } from '../redis/key-content.ts'
 import { listKeys } from '../redis/key-list.ts'
-import type { Parsed, QueryTable } from './row.ts'
-
-const OFFSETS_MAX = 100
-
-const readsStream: Permission<Parsed> = ({ name }, { session }) => session.require('read stream', name)
+import type { QueryTable } from './row.ts'
+import { readsStream } from './streams.ts'
 
 export const redisQueries = {
   redisKeys: {
@@ -34,7 +30,7 @@ export const redisQueries = {
     answer: readKey,
   },
   entryIds: {
-    parse: { offsets: (value) => (Array.isArray(value) ? value.slice(0, OFFSETS_MAX).filter(isCount) : undefined) },
+    parse: { offsets: (value) => (Array.isArray(value) ? value : undefined) },
     permission: readsStream,
     audit: deniedReads,
     isSerial: true,
@@ -42,7 +38,7 @@ export const redisQueries = {
   },
   entryOffset: {
     parse: { entryId: text },
-    permission: readsStream,
+    permission: ({ name }, permissions) => permissions.requireEntries(name),
     audit: deniedReads,
     isSerial: true,
     answer: ({ name, entryId }, context) => entryOffset(context, name, entryId),
@@ -51,6 +47,7 @@ export const redisQueries = {
     parse: { offset: count, max: count },
     permission: ({ name }, { session }) => session.require('read', stateKeyOf(name, 'failed')),
     audit: deniedReads,
+    isLarge: true,
     isSerial: true,
     answer({ name, offset = 0, ...query }, { machine, session, wallNow }) {
       const page = { offset, max: pageSizeOf(query) }

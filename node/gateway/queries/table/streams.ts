@@ -17,7 +17,7 @@ import { EncodedAnswer, type Parsed, type QueryContext, type QueryTable } from '
 
 const duration = (value: unknown) => (typeof value === 'number' && value >= 0 ? value : undefined)
 
-const readsStream: Permission<Parsed> = ({ name }, { session }) => {
+export const readsStream: Permission<Parsed> = ({ name }, { session }) => {
   // The records in the store of links are statistics, so the permission `observe` is enough to read that store.
   if (name !== LINKS_STORE || !session.may('observe')) session.require('read stream', name)
 }
