@@ -38,6 +38,8 @@ class DeclarationReader {
   readonly #printer = ts.createPrinter({ removeComments: true })
   /** The name under which each symbol is exported, which may differ from its name in the source. */
   readonly #publicNames = new Map<ts.Symbol, string>()
+  /** The name of the type at which each member is described. */
+  readonly #homes = new Map<ts.Node, string>()
   readonly #listed = new Set<ts.Symbol>()
   /** Types that the printed code mentions. Grows while it is iterated. */
   readonly #mentioned = new Set<ts.Symbol>()
@@ -51,7 +53,10 @@ class DeclarationReader {
     const declarations: Declaration[] = []
     const exports = this.#checker.getExportsOfModule(this.#checker.getSymbolAtLocation(source)!)
     for (const exported of exports) this.#publicNames.set(this.#resolve(exported), exported.name)
-    for (const exported of exports) {
+    // The smallest type that inherits a member is the closest to its internal base, and so describes it.
+    const sizeOf = (each: ts.Symbol) =>
+      this.#checker.getDeclaredTypeOfSymbol(this.#resolve(each)).getProperties().length
+    for (const exported of exports.toSorted((a, b) => sizeOf(a) - sizeOf(b))) {
       const symbol = this.#resolve(exported)
       if (!this.#listed.has(symbol)) declarations.push(this.#read(symbol, exported))
     }
@@ -88,13 +93,9 @@ class DeclarationReader {
     const members: ts.Symbol[] = []
     const inherited = new Map<string, string[]>()
     for (const member of all) {
-      const base = this.#baseThatDescribes(member, type)
-      if (base === undefined) {
-        members.push(member)
-        continue
-      }
-      const baseName = this.#publicNames.get(base)!
-      inherited.set(baseName, [...(inherited.get(baseName) ?? []), nameOf(member)])
+      const home = this.#homeOf(member, name)
+      if (home === name) members.push(member)
+      else inherited.set(home, [...(inherited.get(home) ?? []), nameOf(member)])
     }
     const isMethod = (member: ts.Symbol) => (member.flags & ts.SymbolFlags.Method) !== 0
     const constructors = isValue ? node.members.filter(ts.isConstructorDeclaration) : []
@@ -111,14 +112,19 @@ class DeclarationReader {
     }
   }
 
-  /** The exported interface from which `type` inherits `member`, unless `type` changes whether it is optional. */
-  #baseThatDescribes(member: ts.Symbol, type: ts.Type): ts.Symbol | undefined {
-    const { parent } = member.declarations![0]!
-    if (!ts.isInterfaceDeclaration(parent)) return undefined
-    const base = this.#checker.getSymbolAtLocation(parent.name)!
-    if (base === type.symbol || !this.#publicNames.has(base)) return undefined
-    const original = this.#checker.getDeclaredTypeOfSymbol(base).getProperty(member.name)!
-    return (original.flags ^ member.flags) & ts.SymbolFlags.Optional ? undefined : base
+  /**
+   * The name of the type that describes a member of the type `name`: the exported type that declares it, or else the
+   * first type that has inherited it. A type that changes whether the member is optional describes it itself.
+   */
+  #homeOf(member: ts.Symbol, name: string): string {
+    const node = member.declarations![0]!
+    const original = this.#checker.getSymbolAtLocation(ts.getNameOfDeclaration(node)!) ?? member
+    if ((original.flags ^ member.flags) & ts.SymbolFlags.Optional) return name
+    const baseName = ts.getNameOfDeclaration(node.parent as ts.Declaration)
+    const base = baseName && this.#checker.getSymbolAtLocation(baseName)
+    const home = (base && this.#publicNames.get(base)) ?? this.#homes.get(node) ?? name
+    this.#homes.set(node, home)
+    return home
   }
 
   #readProperty(symbol: ts.Symbol): Member {

@@ -95,7 +95,7 @@ function renderDeclaration(declaration: Declaration, links: ReadonlyMap<string, 
     isExported ? '' : '*Not exported by name.*',
     ...renderCode(declaration, links),
     rows.length > 0 ? ['| Property | Type | Description |', '|---|---|---|', ...rows].join('\n') : '',
-    ...[...inherited].map(([base, names]) => `From ${linkTypes(base, links)}: \`${names.join('`, `')}\`.`),
+    ...[...inherited].map(([base, names]) => `As in ${linkTypes(base, links)}: \`${names.join('`, `')}\`.`),
     ...methods.flatMap((method) => [`#### ${name}.${method.name}()`, ...renderCode(method, links)]),
   ]
 }

@@ -33,7 +33,7 @@ const sources = {
       readonly bare: number
     }
     /** A job. */
-    export interface Job {}
+    export interface Job extends Internal {}
     /** Makes a {@link Job}. */
     export function job(pool: Pool, options: JobOptions): Job { return {} }
     /** Runs jobs. */
@@ -67,12 +67,13 @@ it('lists options, each on one row', () => {
 })
 
 it('links to inherited options instead of repeating their rows', () => {
-  expect(page).toContain('From [`Base`](#base): `signal`.')
+  expect(page).toContain('As in [`Base`](#base): `signal`.')
   expect(page.match(/Cancels the call/g)).toHaveLength(1)
 })
 
-it('has the row of an option that is inherited from an internal type', () => {
-  expect(page).toContain('| `extra` | `number` | Rare. |')
+it('has one row for an option that several types inherit from an internal one', () => {
+  expect(page.split('| `extra` | `number` | Rare. |')).toHaveLength(2)
+  expect(page).toContain('As in [`Job`](#job-1): `extra`.')
   expect(page).not.toContain('Internal')
 })
 
