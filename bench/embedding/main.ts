@@ -86,7 +86,8 @@ async function measureThreeServices(): Promise<void> {
     for (const { services } of setups) await services[2]!('respond')
     // NATS tells the other servers of a subscription without a confirmation.
     await sleep(500)
-    for (const window of [1, 64]) {
+    // Single requests come last, because their few calls would not warm the code up.
+    for (const window of [64, 1]) {
       const row = `Requests between services per second, ${window} in flight`
       await interleave(row, setups, ([, requester]) => requester!('requestRate', window, ms))
     }
