@@ -14,11 +14,14 @@ const MIB = 1024 * 1024
 const YOUNG_BYTES =
   (resourceLimits?.maxYoungGenerationSizeMb ?? (Number.parseInt(process.versions.node, 10) < 24 ? 48 : 192)) * MIB
 
-/** Returns V8's function for a full collection, without making it a global of the program. */
-export function loadCollector(): () => void {
+let collector: NodeJS.GCFunction | undefined
+
+/** Returns V8's function for a collection, without making it a global of the program. */
+export function loadCollector(): NodeJS.GCFunction {
   if (globalThis.gc !== undefined) return globalThis.gc
-  setFlagsFromString('--expose-gc')
-  return runInNewContext('gc') as () => void
+  if (collector === undefined) setFlagsFromString('--expose-gc')
+  collector ??= runInNewContext('gc') as NodeJS.GCFunction
+  return collector
 }
 
 /** The size of the old generation at which V8 aborts the process. */
@@ -36,7 +39,6 @@ export function heapLimitBytes(): number {
 
 export class ProcessHeap implements Heap {
   readonly limitBytes = heapLimitBytes()
-  #collector: (() => void) | undefined
   #isCollectionRequested = false
 
   usedBytes(): number {
@@ -53,8 +55,7 @@ export class ProcessHeap implements Heap {
   }
 
   collectNow(): void {
-    this.#collector ??= loadCollector()
-    this.#collector()
+    loadCollector()()
   }
 
   /**

@@ -1,7 +1,23 @@
 /** The node's end of the connection to a client on the host's thread. */
 import { isInvariantError } from '../../raft/index.ts'
+import { loadCollector } from '../memory/process-heap.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import { FramePort, type PortEnd } from './frame-port.ts'
+
+/**
+ * The thread collects its young generation each time it has received this many bytes. It allocates little besides
+ * buffers, so V8 would free them only by collecting the whole heap (docs/internals/adr/0080).
+ */
+const COLLECTION_BYTES = 8 * 1024 * 1024
+const CAN_COLLECT = process.versions.bun === undefined && process.versions.deno === undefined
+let uncollectedBytes = 0
+
+function countReceived(bytes: number): void {
+  uncollectedBytes += bytes
+  if (uncollectedBytes < COLLECTION_BYTES) return
+  uncollectedBytes = 0
+  if (CAN_COLLECT) loadCollector()({ type: 'minor' })
+}
 
 export class PortSocket extends FramePort implements FrameSocket {
   readonly isLocal = true
@@ -10,6 +26,7 @@ export class PortSocket extends FramePort implements FrameSocket {
 
   constructor(end: PortEnd) {
     super(end, (frame) => {
+      countReceived(frame.length)
       try {
         this.receive(frame)
       } catch (error) {

@@ -41,15 +41,11 @@ export class IdleCollections {
 export function collectWhenIdle(): void {
   if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
   const collections = new IdleCollections()
-  let collect: (() => void) | undefined
   let before = performance.eventLoopUtilization()
   every(backgroundClock, PERIOD_MS, () => {
     const { utilization } = performance.eventLoopUtilization(before)
     const heap = getHeapStatistics()
-    if (collections.isDue(utilization, heap.used_heap_size, heap.external_memory)) {
-      collect ??= loadCollector()
-      collect()
-    }
+    if (collections.isDue(utilization, heap.used_heap_size, heap.external_memory)) loadCollector()()
     before = performance.eventLoopUtilization()
   })
 }
