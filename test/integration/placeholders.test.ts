@@ -5,6 +5,7 @@ import { expect, it } from 'vitest'
 import { type Client, encodeWord } from '../../client/index.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import { cursorText } from '../../node/gateway/queries/message-source.ts'
+import type { DeadLetterRoute } from '../../wire/model/queue-settings.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -158,6 +159,62 @@ it('refuses the options with which a customer would disturb the others in a shar
   expect(sent.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
   expect(await orders(root).stats({ consistent: true })).toMatchObject({ ready: 2, delayed: 0 })
 })
+
+it('lets a customer pass queued messages on only to where it may choose their keys and priorities', async () => {
+  const { provider, mesh, root, bob } = await start()
+  await root.admin.setUser('customer', { rights: { queues: ['mine.{{sub}}.*'] } })
+  const mine = bob.queue('mine.bob.a')
+  await Promise.all([mine.declare(), bob.queue('mine.bob.b').declare(), orders(root).bind('feedback')])
+  await mine.send(1, { key: 'ann', priority: 9 })
+  const refusal = { ...forbidden, message: expect.stringContaining('may move or dead-letter messages only') }
+  const raw = RawClient.of(bob)
+  const setDeadLetter = (deadLetter: DeadLetterRoute | string) =>
+    raw.command({ type: 'configureQueue', queue: mine.name, settings: { deadLetter } })
+  const routes = [{ topic: 'feedback' }, { exchange: '', key: 'orders' }, { exchange: 'amq.topic', key: 'feedback' }]
+  for (const to of ['orders', ...routes]) await expect(setDeadLetter(to)).rejects.toMatchObject(refusal)
+  for (const to of ['mine.bob.b', { exchange: '', key: 'mine.bob.b' }, { drop: true } as const]) await setDeadLetter(to)
+  for (const fields of [{ type: 'move' }, { type: 'redrive' }, { type: 'redriveMessages', messages: [] }] as const)
+    await expect(raw.command({ ...fields, queue: mine.name, to: 'orders' })).rejects.toMatchObject(refusal)
+  const redis = new Redis({
+    host: '127.0.0.1',
+    port: mesh.node('n1').adapterPorts.redis!,
+    password: provider.token({ sub: 'bob' }),
+  })
+  closeAfterTest({ close: async () => redis.disconnect() })
+  await expect(redis.rpoplpush(mine.name, 'orders')).rejects.toThrow('may move or dead-letter messages only')
+  await raw.command({ type: 'move', queue: mine.name, to: 'mine.bob.b' })
+})
+
+it('puts what a customer pushes at either end of a shared list at the back', async () => {
+  const { provider, mesh, root } = await start()
+  const [worker, bob] = ['master', provider.token({ sub: 'bob' })].map((password) => {
+    const client = new Redis({ host: '127.0.0.1', port: mesh.node('n1').adapterPorts.redis!, password })
+    return closeAfterTest({ client, close: async () => client.disconnect() }).client
+  })
+  await root.admin.setUser('customer', { quotas: { queuedMessages: 4 } })
+  await worker!.lpush('orders', 'first')
+  await bob!.rpush('orders', 'second', 'third')
+  await expect(bob!.rpush('orders', 'fourth')).rejects.toThrow('its share')
+  expect(await worker!.rpop('orders', 3)).toEqual(['first', 'second', 'third'])
+})
+
+it.each([{ queuedMessages: 10 }, { diskBytes: 10 * 80 }])(
+  "leaves room in %j beside a customer's backlog",
+  async (quotas) => {
+    const { root, ann, bob } = await start()
+    await root.admin.setUser('customer', { quotas })
+    const flood = async (client: Client) => {
+      const sent = await Promise.allSettled(Array.from({ length: 12 }, () => orders(client).send('0123456789')))
+      expect(sent.at(-1)).toMatchObject({
+        reason: { code: 'LimitExceeded', message: expect.stringContaining('its share') },
+      })
+      return sent.filter(({ status }) => status === 'fulfilled').length
+    }
+    expect([await flood(bob), (await flood(ann)) >= 2]).toEqual([5, true])
+    await orders(root).purge()
+    expect(await flood(bob)).toBe(5)
+  },
+)
 
 it('gives a customer only schedules of its own, within its rates', async () => {
   const { root, ann, bob } = await start()

@@ -153,5 +153,10 @@ export function exceededQuota(user: string, quota: Quota | IdentityQuota, limit:
   return `the user '${user}' would exceed its quota of ${limit} for ${allQuotaNouns[quota]}`
 }
 
+export function exceededShare(principal: string, quota: Quota, limit: number): string {
+  const share = `half of what others leave of the quota of ${limit} for ${allQuotaNouns[quota]}`
+  return `the user '${principal}' would exceed its share, which is ${share}`
+}
+
 /** Advice that is appended to the errors of the quotas `diskBytes` and `queuedMessages`, since machine version 7. */
 export const USAGE_ADVICE = "; 'meshmq usage' or client.usage() shows where they are"

@@ -22,9 +22,11 @@ export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataVi
   if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule) || isHalted(schedule)) return
   const { published, isSkipped } = firing
   usage.quotaOwner = quotaOwnerOf(context.state, schedule.owner)
+  usage.sender = schedule.owner
   const changed =
     published !== undefined || isSkipped ? run(context, schedule, firing, published) : move(schedule, firing)
   usage.quotaOwner = undefined
+  usage.sender = undefined
   if (changed === undefined) return
   schedules.set(changed)
   context.effects.push({ type: 'scheduleChanged' })

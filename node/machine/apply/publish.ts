@@ -87,6 +87,7 @@ export function applyPublish(
   if (!rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   usage.quotaOwner = quotaOwnerOf(context.state, session.user)
+  usage.sender = session.user
   usage.session = session.id
   if (hasClaims(session.user)) context.state.senders.add(session.id, session.user)
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
@@ -105,6 +106,7 @@ export function applyPublish(
     return applyTransaction(context, session, to, frame!, acks, from)
   })
   usage.quotaOwner = undefined
+  usage.sender = undefined
   usage.session = undefined
   if (context.refused !== undefined) deadLetterRefused(context)
 }

@@ -19,7 +19,7 @@ export class UsageSubtotal {
     this.#messages = new Subtotal(messages)
   }
 
-  /** The number of users toward whose quotas the backlog's messages count. */
+  /** The number of principals toward whose quotas the backlog's messages count. */
   get size(): number {
     return this.#bytes.size
   }

@@ -11,6 +11,7 @@ export const MESSAGE_OVERHEAD_BYTES = 64
  * The usage of one message in one queue. It is immutable, and messages of equal quota owner and size may share it.
  */
 export interface MessageUsage {
+  /** A principal, if it has published the message. */
   readonly quotaOwner: string
   readonly bytes: number
   /**

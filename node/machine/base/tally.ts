@@ -1,5 +1,5 @@
 /** Counters by name, mostly of what each user has toward its quotas. */
-import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 
 /** A counter for each name. The empty name is not counted, and a count of 0 takes no memory. */
 export class Tally {
@@ -40,13 +40,23 @@ export class UserTally extends Tally {
   }
 }
 
+/** A `UserTally` that also has a counter for each principal with claims. */
+export class PrincipalTally extends UserTally {
+  readonly byPrincipal = new Tally()
+
+  override add(key: string, change: number): void {
+    super.add(key, change)
+    if (hasClaims(key)) this.byPrincipal.add(key, change)
+  }
+}
+
 /**
  * One queue's or partition's share of a `Tally`, which keeps a sum for each name. When the queue or partition is
  * emptied, its whole share can be subtracted without visiting each message.
  */
 export class Subtotal {
   readonly #total: Tally
-  #own = new UserTally()
+  #own = new Tally()
 
   constructor(total: Tally) {
     this.#total = total
@@ -56,8 +66,11 @@ export class Subtotal {
     return this.#own.size
   }
 
-  of(name: string): number {
-    return this.#own.of(name)
+  /** The sum of the user's principals. It visits all names. */
+  of(user: string): number {
+    let sum = 0
+    for (const [name, count] of this.#own) if (userNameOf(name) === user) sum += count
+    return sum
   }
 
   add(name: string, change: number): void {
@@ -69,7 +82,7 @@ export class Subtotal {
   clear(): number {
     const own = this.#own
     for (const [name, count] of own) this.#total.add(name, -count)
-    this.#own = new UserTally()
+    this.#own = new Tally()
     return own.size
   }
 }

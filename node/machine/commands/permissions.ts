@@ -36,6 +36,7 @@ import {
   may,
   mayHaveDeadLettersOf,
 } from '../routing/authorize.ts'
+import { denyPassingOn } from '../routing/claims.ts'
 import { denyDeadLetters, denyDeadLetterTarget } from '../routing/dead-letter-permissions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { boundObject } from '../state/denied-streams.ts'
@@ -75,11 +76,8 @@ function all(...checks: PermissionCheck[]): PermissionCheck {
 export const [seeQueue, readQueue, configureQueue] = [onQueue('see'), onQueue('read'), onQueue('configure')]
 export const [readStream, configureStream] = [onStream('read stream'), onStream('configure stream')]
 export const manageStream = onStream('configure stream', denyUnlessManager)
-const [writeStream, createStream, writeTarget] = [
-  onStream('write stream'),
-  onStream('configure new-stream'),
-  onQueue('write', 'to'),
-]
+const [writeStream, createStream] = [onStream('write stream'), onStream('configure new-stream')]
+const writeTarget = all(onQueue('write', 'to'), (state, session, { to }) => denyPassingOn(state, session, to))
 /** Binding a queue needs both `configure` and `write`, since a binding changes the queue and adds messages to it. */
 const boundQueue = all(configureQueue, onQueue('write'))
 
@@ -279,7 +277,7 @@ function denyFullRedrive(state: State, session: Session, fields: Fields): Reject
   // Without `to` and `origin`, the dead letters go back to whatever queues they came from, so `manage` is required.
   return to === undefined && origin === undefined
     ? deny(state, session, 'manage')
-    : denyOnQueue(state, session, 'write', to ?? origin)
+    : (denyOnQueue(state, session, 'write', to ?? origin) ?? denyPassingOn(state, session, to))
 }
 
 /** Checks the permissions for a restricted redrive, which moves only dead letters from the user's own queues. */

@@ -314,7 +314,7 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
     withMaxAttempts(metadataIn(state, queue, published, part!), published.commonAttributesOf(i)?.maxAttempts),
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
-  const metadata = withUsage(sized, usageInQueue(state, state.usage.quotaOwner, published.size(i)))
+  const metadata = withUsage(sized, usageInQueue(state, state.usage.sender, published.size(i)))
   const range = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
   context.refused ??= []
   context.refused.push({ queue, range: { ...range, metadata } })

@@ -169,14 +169,14 @@ export function makeDeadLetters(
 function countedForCreator(state: State, queue: Queue, metadata: MessageMetadata): MessageMetadata {
   const creator = userNameOf(queue.creator)
   const { usage, bytes } = metadata
-  if (!state.rules.countsDeadLettersForCreator || usage?.quotaOwner === creator) return metadata
+  if (!state.rules.countsDeadLettersForCreator || (usage && userNameOf(usage.quotaOwner) === creator)) return metadata
   if (hasDiskQuota(state, creator)) {
     return withUsage(
       metadata,
       usage ? state.usage.ofMessage(creator, usage.bytes) : usageInQueue(state, creator, bytes),
     )!
   }
-  return usage === undefined || mayAnyPrincipalRead(state, usage.quotaOwner, queue.name)
+  return usage === undefined || mayAnyPrincipalRead(state, userNameOf(usage.quotaOwner), queue.name)
     ? metadata
     : { ...metadata, usage: undefined }
 }

@@ -7,6 +7,7 @@ import type { BatchHeader, BatchProducer } from '../../../wire/frames/batch.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
+import { hasClaims } from '../../../wire/model/permissions/principal.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
 import { ORDERED_COPY_ROUTING_COST, ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
@@ -20,6 +21,7 @@ import { mayReject } from '../delivery/overflow.ts'
 import { appendRange, confirmedIdsOf, rangesOf, storedBatchRange } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../delivery/transient.ts'
 import { denyAppend, streamOnlyRoute } from '../routing/authorize.ts'
+import { denyOptions } from '../routing/claims.ts'
 import { route } from '../routing/route.ts'
 import { acceptsStoredBatches, pauseStoredBatches } from '../routing/stored-batches.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
@@ -73,7 +75,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   if ('code' in stream) return stream
   // Check this before the sequence number. Then the batches after a refused batch get the same error, and not a
   // misleading sequence error.
-  const refusal = batch.stored && storedBatchRejection(state, session, stream)
+  const refusal = batch.stored ? storedBatchRejection(state, session, stream) : denyRecords(state, session, frame)
   if (refusal !== undefined) return refusal
   const target = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
   const duplicateOrRejection = producer && checkSequence(state, session, producer, target)
@@ -158,6 +160,8 @@ function streamOf(state: State, session: Session, name: string, { partition }: B
  */
 function storedBatchRejection(state: State, session: Session, stream: Stream): Rejection | undefined {
   if (!session.isLocal) return { code: 'Validation', message: 'only a session inside a node may send a stored batch' }
+  // All stored batches of this session are refused, so none can overtake, and other producers need no pause.
+  if (hasClaims(session.user)) return { code: 'Conflict', message: 'the keys of the records must be checked' }
   const routed = route(state, stream.name)
   if ('code' in routed) return routed
   if (acceptsStoredBatches(state, stream, routed)) return undefined
@@ -166,6 +170,17 @@ function storedBatchRejection(state: State, session: Session, stream: Stream): R
     code: 'Conflict',
     message: `the stream '${stream.name}' or its topic has recipients that need single messages`,
   }
+}
+
+/** A record is also a publish on its topic, so the same options are restricted. */
+function denyRecords(state: State, session: Session, frame: PublishFrame): Rejection | undefined {
+  if (!hasClaims(session.user)) return undefined
+  for (let i = 0; i < frame.count; i++) {
+    const { key, priority } = frame.attributesOf(i) ?? {}
+    const rejection = denyOptions(state, session, frame.topic(0), { key, priority })
+    if (rejection !== undefined) return rejection
+  }
+  return undefined
 }
 
 function deletesKey({ compacted }: Stream, frame: PublishFrame, i: number): boolean {

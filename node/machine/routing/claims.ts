@@ -3,6 +3,7 @@
  * principals of its user (ADR 83).
  */
 
+import { isObject } from '../../../wire/guards.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
@@ -69,6 +70,26 @@ function controlsTarget(state: State, actor: Actor, destination: string, { strea
   }
   const [queue, target] = [destinedQueue(destination), destinedExchange(destination)]
   const queues = queue === undefined ? target && namedQueues(state, target.exchange, target.keys) : [queue]
-  const controls = (name: string) => !denyQueue(state, actor, 'read', name) || isOwnName(state, actor, 'write', name)
-  return queues?.every((name) => queueNameProblem(name) !== undefined || controls(name)) === true
+  return queues?.every((name) => controlsQueue(state, actor, name)) === true
+}
+
+/** Whether the actor may decide on the order of the queue's messages. An invalid name passes, since it has no queue. */
+export function controlsQueue(state: State, actor: Actor, name: string): boolean {
+  if (!hasClaims(actor.user) || queueNameProblem(name) !== undefined) return true
+  return !denyQueue(state, actor, 'read', name) || isOwnName(state, actor, 'write', name)
+}
+
+/**
+ * Returns a rejection unless the actor may pass queued messages on to `to`, which is a queue's name or a `deadLetter`.
+ * They keep their keys and priorities, so the actor must be allowed to use these options there.
+ */
+export function denyPassingOn(state: State, actor: Actor, to: unknown): Rejection | undefined {
+  if (!hasClaims(actor.user)) return undefined
+  const { topic, exchange, key } = isObject(to) ? to : {}
+  const named =
+    typeof exchange === 'string' && typeof key === 'string' ? namedQueues(state, exchange, [key]) : undefined
+  const queues = typeof to === 'string' ? [to] : (topic ?? exchange) === undefined ? [] : named
+  if (queues?.every((name) => controlsQueue(state, actor, name))) return undefined
+  const where = 'only to a queue that is its own, or that it may read'
+  return { code: 'Forbidden', message: `the user '${actor.user}' may move or dead-letter messages ${where}` }
 }

@@ -11,6 +11,7 @@ import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
 import { type Actor, deny, denyInRoot, denyOnQueue, denyPublish, denyPublishTo } from './authorize.ts'
+import { denyPassingOn } from './claims.ts'
 
 /** Whether this value of `deadLetter` names a destination. */
 export function forwards(to: StoredQueueSettings['deadLetter']): boolean {
@@ -24,7 +25,11 @@ export function forwards(to: StoredQueueSettings['deadLetter']): boolean {
 export function denyDeadLetters(state: State, session: Actor, fields: Fields): Rejection | undefined {
   if (!isObject(fields.settings) || !forwards(fields.settings.deadLetter as StoredQueueSettings['deadLetter']))
     return undefined
-  return denyOnQueue(state, session, 'read', fields.queue) ?? denyDeadLetterTarget(state, session, fields)
+  return (
+    denyOnQueue(state, session, 'read', fields.queue) ??
+    denyDeadLetterTarget(state, session, fields) ??
+    denyPassingOn(state, session, fields.settings.deadLetter)
+  )
 }
 
 export function denyDeadLetterTarget(state: State, session: Actor, { settings }: Fields): Rejection | undefined {

@@ -4,9 +4,10 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   exceededQuota,
+  exceededShare,
   QUOTAS,
   type Quota,
   type QuotaInUse,
@@ -75,7 +76,19 @@ export function usageOf(state: State, user: string): QuotaUsage {
 /** Returns the unused part of the user's quota, or infinity if the quota is not set. */
 export function roomInQuota(state: State, user: string, quota: Quota): number {
   const most = state.users.get(user)?.quotas[quota]
-  return most === undefined ? Number.POSITIVE_INFINITY : Math.max(0, most - counters[quota](state, user))
+  if (most === undefined) return Number.POSITIVE_INFINITY
+  return Math.max(0, roomInShare(state, user, quota, most - counters[quota](state, user)))
+}
+
+/**
+ * Returns how much of a quota's `unused` part the sender of the present frame may take. The queued messages of a
+ * principal with claims get at most half of what the others of its user leave, so that its backlog cannot lock them out.
+ */
+function roomInShare({ usage }: State, user: string, quota: Quota, unused: number): number {
+  const { sender = '' } = usage
+  if (quota !== 'diskBytes' && quota !== 'queuedMessages') return unused
+  if (!hasClaims(sender) || userNameOf(sender) !== userNameOf(user)) return unused
+  return Math.min(unused, Math.ceil((unused - usage[quota].byPrincipal.of(sender)) / 2))
 }
 
 export function quotasInUse(state: State): QuotaInUse[] {
@@ -93,7 +106,12 @@ export function quotaRejection(
   count = 1,
 ): { readonly code: 'LimitExceeded'; readonly message: string } | undefined {
   const most = state.users.get(user)?.quotas[quota]
-  if (most === undefined || counters[quota](state, user) + count <= most) return undefined
+  if (most === undefined) return undefined
+  const unused = most - counters[quota](state, user)
+  if (count <= unused) {
+    if (count <= 0 || count <= roomInShare(state, user, quota, unused)) return undefined
+    return { code: 'LimitExceeded', message: exceededShare(state.usage.sender!, quota, most) }
+  }
   const hasAdvice = state.rules.countsDeadLettersForCreator && (quota === 'diskBytes' || quota === 'queuedMessages')
   return {
     code: 'LimitExceeded',

@@ -11,7 +11,7 @@ import type { Consumer, State, Stream } from '../../../node/machine/state/state.
 import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
 import { UsageView } from '../../../node/machine/views/usage.ts'
 import { groupsIn } from '../../../node/redis-keyspace/values/value.ts'
-import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { LATER_QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { sumOf } from '../model/capacity.ts'
@@ -20,7 +20,7 @@ const OVERHEAD = 64
 const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATER_QUOTAS]
 
 export function* usageViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
-  if (state.usage.quotaOwner !== undefined) yield 'a quota owner between two entries'
+  if ((state.usage.quotaOwner ?? state.usage.sender) !== undefined) yield 'a quota owner between two entries'
   const counts = new Tally()
   const users = new Set(
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
@@ -100,9 +100,18 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   for (const { creator, offsets } of consumerGroups.byName.values()) {
     for (const { size } of offsets.values()) add(creator, 'committedOffsets', size)
   }
+  const shares = { queuedMessages: new Tally(), diskBytes: new Tally() }
   for (const { metadata, count } of queuedRanges(state, consumers)) {
+    if (metadata?.usage !== undefined && hasClaims(metadata.usage.quotaOwner)) {
+      shares.queuedMessages.add(metadata.usage.quotaOwner, count)
+      shares.diskBytes.add(metadata.usage.quotaOwner, count * metadata.usage.bytes)
+    }
     add(metadata?.usage?.quotaOwner, 'queuedMessages', count)
     add(metadata?.usage?.quotaOwner, 'diskBytes', count * (metadata?.usage?.bytes ?? 0))
+  }
+  for (const quota of ['queuedMessages', 'diskBytes'] as const) {
+    const [counted, recounted] = [state.usage[quota].byPrincipal, shares[quota]].map((each) => `${[...each].sort()}`)
+    if (counted !== recounted) yield `the principals' ${quota}, counted as ${counted} instead of ${recounted}`
   }
   for (const { quotaOwner, jobs, resultBytes } of state.flows.byId.values()) {
     add(quotaOwner, 'queuedMessages', jobs.filter(({ queue }) => queue === undefined).length)

@@ -2,6 +2,7 @@
 
 import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
+import { mayPassOn } from './claims.ts'
 import { queueNameProblem } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { has, isFedByDenied, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './permissions.ts'
@@ -46,7 +47,12 @@ export function mayDeadLetterTo(
 /** Whether the author of the queue's declared `deadLetter` could not set it now. */
 export function isRefused(model: ModelState, queue: ModelQueue, user = queue.author): boolean {
   if (!user || has(model, { user }, 'admin') || !forwards(queue)) return false
-  return !mayUse(model, { user }, 'read', queue.name) || !mayDeadLetterTo(model, { user }, queue.settings.deadLetter)
+  const to = queue.settings.deadLetter
+  return (
+    !mayUse(model, { user }, 'read', queue.name) ||
+    !mayDeadLetterTo(model, { user }, to) ||
+    !mayPassOn(model, { user }, to)
+  )
 }
 
 export function forwards({ settings: { deadLetter: to } }: ModelQueue): boolean {

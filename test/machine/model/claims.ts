@@ -1,6 +1,7 @@
 /** What a principal with claims may not do in the reference model. */
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { ObjectKind } from '../../../wire/model/permissions/patterns.ts'
+import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { mayUse } from './authors.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem } from './names.ts'
 import { namedQueues } from './namespaces.ts'
@@ -29,6 +30,23 @@ export function mayUseOptions(model: ModelState, who: Who, topic: string, attrib
   }
   const [queue, way] = [destinedQueue(topic), destinedExchange(topic)]
   const names = queue === undefined ? way && namedQueues(model, way.exchange, way.keys) : [queue]
-  const controls = (name: string) => mayUse(model, who, 'read', name) || isOwnName(model, who, 'write', name)
-  return names?.every((name) => queueNameProblem(name) !== undefined || controls(name)) === true
+  return names?.every((name) => controls(model, who, name)) === true
+}
+
+function controls(model: ModelState, who: Who, name: string): boolean {
+  return (
+    queueNameProblem(name) !== undefined || mayUse(model, who, 'read', name) || isOwnName(model, who, 'write', name)
+  )
+}
+
+/** Whether a move, a redrive or a `deadLetter` may take messages there, whatever their options are. */
+export function mayPassOn(
+  model: ModelState,
+  who: Who,
+  to: string | false | null | undefined | DeadLetterRoute,
+): boolean {
+  if (!isCustomer(who.user) || !to) return true
+  if (typeof to === 'string') return controls(model, who, to)
+  if (!('exchange' in to) || to.key === undefined) return 'drop' in to
+  return namedQueues(model, to.exchange, [to.key])?.every((name) => controls(model, who, name)) === true
 }

@@ -220,10 +220,10 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
  */
 export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>) {
   const { queue, usage } = message
-  if (model.machineVersion < 7 || (usage && usage.quotaOwner === nameOf(queue.creator))) return usage
-  const ofCreator = messageUsageOf(model, queue.creator, sizeOnLeaving(message))
+  if (model.machineVersion < 7 || (usage && nameOf(usage.quotaOwner) === nameOf(queue.creator))) return usage
+  const ofCreator = messageUsageOf(model, nameOf(queue.creator), sizeOnLeaving(message))
   if (hasDiskQuota(model, queue.creator)) return { ...ofCreator!, ...(usage && { bytes: usage.bytes }) }
-  const owner = model.users.find(({ name }) => name === usage?.quotaOwner)
+  const owner = model.users.find(({ name }) => name === nameOf(usage?.quotaOwner))
   if (owner && model.machineVersion >= 10 && hasClaim(owner)) {
     const patterns = [...(owner.rights.queues ?? []), ...(owner.rights.read ?? [])]
     return isCovered(
@@ -233,7 +233,7 @@ export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, '
       ? usage
       : undefined
   }
-  return usage && mayHaveLettersOf(model, usage.quotaOwner, queue.name) ? usage : undefined
+  return usage && mayHaveLettersOf(model, nameOf(usage.quotaOwner), queue.name) ? usage : undefined
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */

@@ -11,6 +11,7 @@ import { rememberedBy } from './dead-letters.ts'
 import { suspendBindings } from './exchanges.ts'
 import { exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { hostOf } from './namespaces.ts'
+import { nameOf } from './principals.ts'
 import { type CommandResult, configure, purge } from './queues.ts'
 import { messageUsageOf } from './quotas.ts'
 import { isSuspect, nextOf } from './round-robin.ts'
@@ -227,7 +228,7 @@ function take(model: ModelState, group: ModelGroup, messages: readonly ReadMessa
     const { destination, attributes } = envelopeOf(message)
     const sent = rememberedBy(model, model.settingOf(queue, 'deadLetter'), destination, 0) && destination
     const { index, position, readAt } = message
-    const usage = messageUsageOf(model, queue.creator, Math.ceil(bytes / messages.length))
+    const usage = messageUsageOf(model, nameOf(queue.creator), Math.ceil(bytes / messages.length))
     join(
       model,
       { index, position, readAt, ...attributes, sent, usage, bytes: 0, deaths: [], isDead: false },

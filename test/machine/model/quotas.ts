@@ -4,7 +4,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
-import { nameOf } from './principals.ts'
+import { isCustomer, nameOf } from './principals.ts'
 import {
   ANY_TEXT,
   type ModelBinding,
@@ -34,13 +34,16 @@ export function quotaOwnerOf(model: ModelState, user: string | undefined): strin
 }
 
 export function messageUsageOf(model: ModelState, user: string | undefined, size: number): ModelUsage | undefined {
-  return hasDiskQuota(model, user) ? { quotaOwner: nameOf(user), bytes: roundedBytes(size + OVERHEAD) } : undefined
+  return hasDiskQuota(model, user) ? { quotaOwner: user!, bytes: roundedBytes(size + OVERHEAD) } : undefined
+}
+
+function queuedUsages({ messages, streams }: ModelState): ModelUsage[] {
+  return [...messages, ...streams.flatMap(({ deadUsages = [] }) => deadUsages)].flatMap(({ usage }) => usage ?? [])
 }
 
 /** No log is long enough for the machine to sum several appends to a stream in one span. */
-function diskBytesOf({ messages, streams }: ModelState, user: string): number {
-  const usages = [...messages, ...streams.flatMap(({ deadUsages = [] }) => deadUsages)].map(({ usage }) => usage)
-  const logged = streams.flatMap((stream) => [
+function diskBytesOf(model: ModelState, user: string): number {
+  const logged = model.streams.flatMap((stream) => [
     ...stream.delayed.map(({ message }) => message),
     ...(isStore(stream)
       ? [...lastsOf(stream).values()].map(({ offset, bytes }) => ({
@@ -50,7 +53,7 @@ function diskBytesOf({ messages, streams }: ModelState, user: string): number {
       : stream.partitions.flatMap(({ messages, first }) => messages.slice(first))),
   ])
   return (
-    sumOf(usages.map((usage) => (usage?.quotaOwner === user ? usage.bytes : 0))) +
+    sumOf(queuedUsages(model).map((usage) => (nameOf(usage.quotaOwner) === user ? usage.bytes : 0))) +
     sumOf(logged.map(({ quotaOwner, bytes }) => (quotaOwner === user ? bytes + OVERHEAD : 0)))
   )
 }
@@ -59,12 +62,14 @@ function diskBytesOf({ messages, streams }: ModelState, user: string): number {
 export class MessageJudge {
   readonly #model: ModelState
   readonly #user: string
+  readonly #sender: string
   readonly #keys = new KeyJudge()
   readonly #planned = new Map<string, number>()
 
   constructor(model: ModelState, user: string) {
     this.#model = model
     this.#user = nameOf(user)
+    this.#sender = user
   }
 
   rejectionOf(
@@ -107,7 +112,18 @@ export class MessageJudge {
 
   #exceeds(user: string, quota: Quota, more: number): boolean {
     const planned = this.#plan(`${quota} ${nameOf(user)}`, more)
-    return more > 0 && excessOf(this.#model, user, quota, planned) !== undefined
+    return more > 0 && (excessOf(this.#model, user, quota, planned) !== undefined || this.#exceedsShare(quota, planned))
+  }
+
+  /** A customer may have half of what the others leave. */
+  #exceedsShare(quota: Quota, planned: number): boolean {
+    const most = quotasOf(this.#model, this.#user)[quota]
+    if (!isCustomer(this.#sender) || most === undefined || !['diskBytes', 'queuedMessages'].includes(quota))
+      return false
+    const usages = queuedUsages(this.#model).filter(({ quotaOwner }) => quotaOwner === this.#sender)
+    const own = quota === 'diskBytes' ? sumOf(usages.map(({ bytes }) => bytes)) : usages.length
+    const ofOthers = usageOf(this.#model, this.#user)[quota] - own
+    return own + planned > Math.ceil((most - ofOthers) / 2)
   }
 }
 
@@ -137,9 +153,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
       model.bindings.filter((each) => nameOf(ownerOfBinding(model, each)) === user).length,
     consumers: model.consumers.filter((each) => nameOf(each.user) === user).length,
     responders: model.listeners.filter(({ session }) => nameOf(session.user) === user).length,
-    queuedMessages: [...model.messages, ...model.streams.flatMap(({ deadUsages = [] }) => deadUsages)].filter(
-      ({ usage }) => usage?.quotaOwner === user,
-    ).length,
+    queuedMessages: queuedUsages(model).filter(({ quotaOwner }) => nameOf(quotaOwner) === user).length,
     delayedMessages: model.streams
       .flatMap(({ delayed }) => delayed)
       .filter(({ message }) => message.quotaOwner === user).length,

@@ -5,6 +5,7 @@ import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/contr
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import { isRefused, mayDeadLetterTo, mayUse, owns } from './authors.ts'
+import { mayPassOn } from './claims.ts'
 import { reachesTopics, rejectionOfExchange, removeBindings } from './exchanges.ts'
 import { mayHoldMessages } from './feeds.ts'
 import {
@@ -159,13 +160,17 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
   const deletes = (name: string, kind?: 'stream') =>
     queueNameProblem(name) === undefined ? mayDelete(model, session, name, kind) : has(model, session, 'manage')
   const mayForward = (queue: string, to: Parameters<typeof mayDeadLetterTo>[2]) =>
-    !to || (typeof to === 'object' && 'drop' in to) || (reads(queue) && mayDeadLetterTo(model, session, to))
+    !to ||
+    (typeof to === 'object' && 'drop' in to) ||
+    (reads(queue) && mayDeadLetterTo(model, session, to) && mayPassOn(model, session, to))
   /** Subscriptions make queues of this form for themselves. */
   const isFree = (name: string) => /^sub\.[^.]+$/.test(name) && model.queueNamed(name) === undefined
   if (command.type === 'unbind' || command.type === 'unbindExchange' || command.type === 'unbindStream') {
     const name = command.type === 'unbindStream' ? command.stream : command.queue!
     if (mayHoldMessages(model, name) && isFedByDenied(model, session, name)) return false
   }
+  const isTransfer = command.type === 'move' || command.type === 'redrive' || command.type === 'redriveMessages'
+  if (isTransfer && !mayPassOn(model, session, command.to)) return false
   if (command.type === 'deleteExchange' && passesDenied(model, session, command.exchange)) return false
   switch (command.type) {
     case 'cancel':

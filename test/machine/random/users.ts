@@ -76,8 +76,8 @@ export const firstUsers: readonly ControlCommand[] = [
 export const customerUser: ControlCommand = {
   type: 'setUser',
   user: 'bob',
-  rights: { queues: ['a', 'b.{{sub}}', 's'], publish: ['x.{{sub}}'], subscribe: ['x.{{sub}}.#'] },
-  quotas: { connections: null, queues: 4, dedupIds: 4, schedules: 2 },
+  rights: { queues: ['a', 'b.{{sub}}', 's'], write: ['d'], publish: ['x.{{sub}}'], subscribe: ['x.{{sub}}.#'] },
+  quotas: { connections: null, queues: 4, dedupIds: 4, schedules: 2, queuedMessages: 12, diskBytes: 1500 },
 }
 
 /** A user without `admin`, who may use every name. */

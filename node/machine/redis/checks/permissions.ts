@@ -3,6 +3,7 @@ import { mayPublishOnStreamTopic, type Need } from '../../../../wire/model/permi
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
 import { deny, denyUnlessManager, forbidden, may } from '../../routing/authorize.ts'
+import { denyPassingOn } from '../../routing/claims.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { isSharedName, kindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
@@ -92,7 +93,8 @@ function denyOperation(scope: ReadScope, operation: Operation, filled: ReadonlyS
     case 'pop':
       return (
         denyAll(scope, 'read', [name, ...(operation.others ?? [])]) ??
-        (operation.to && deny(state, session, 'write', operation.to.name))
+        (operation.to &&
+          (deny(state, session, 'write', operation.to.name) ?? denyPassingOn(state, session, operation.to.name)))
       )
     case 'append':
     case 'createGroup': {

@@ -30,6 +30,7 @@ import { blockPop } from '../../lifecycle/blocked-pops.ts'
 import { countPoll, countUse } from '../../lifecycle/queue-expiry.ts'
 import { locate } from '../../lifecycle/single-messages.ts'
 import { oldestRanges } from '../../queries/peek.ts'
+import { controlsQueue } from '../../routing/claims.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
 import type { Queue, State } from '../../state/state.ts'
 import { hasDiskQuota } from '../../state/usage/quota-owners.ts'
@@ -60,10 +61,12 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   const queue = pushFailure(state, name, end) ?? queueFor(scope, name, end)
   if ('failure' in queue) return queue
   // `enqueueLogged` keeps the pushed messages behind any that an earlier LMOVE of this pipeline has added.
-  const isToFront = end !== queue.pushedAt
+  const isToFront = end !== queue.pushedAt && controlsQueue(state, scope.session, name)
   const isOneByOne = isToFront || countsBytes(state, queue) || hasDiskQuota(state, state.usage.quotaOwner)
   for (const range of rangesOf(context, frame, message, count, isOneByOne))
-    scope.pushed.push(enqueueLogged(context, queue, range, isToFront ? nextFrontKey(scope, queue) : undefined))
+    scope.pushed.push(
+      enqueueLogged(context, queue, range, isToFront ? nextFrontKey(scope, queue) : undefined, state.usage.sender),
+    )
   state.totals.published += count
   recountAsRouted(state, count)
   const reply = { length: listLength(queue) }

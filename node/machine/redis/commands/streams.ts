@@ -63,7 +63,7 @@ export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<
   for (const range of rangesOf(context, frame, message, count, isOneByOne)) {
     appendRange(context, stream, 0, range, { id: first + BigInt(done) })
     for (const other of streams) appendRange(context, other, partitionFor(other, frame, message + done), range)
-    for (const queue of queues) enqueueLogged(context, queue, range)
+    for (const queue of queues) enqueueLogged(context, queue, range, undefined, context.state.usage.sender)
     done += range.count
   }
   if (state.rules.refusesLockOuts) stream.partitions[0]!.checkIdsLeft()

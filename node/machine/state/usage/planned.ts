@@ -1,7 +1,7 @@
 /** Checks messages against quotas before they are stored. */
 
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
-import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
+import { hasClaims, userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import type { Quota } from '../../../../wire/model/quotas.ts'
 import { atLimit, clusterLimit } from '../../base/cluster-limits.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../base/message-usage.ts'
@@ -86,11 +86,13 @@ export function endWithinQuota(
 ): number | Rejection {
   const room = roomInQuota(state, quotaOwner, 'diskBytes')
   const copiesMax = roomInQuota(state, quotaOwner, 'queuedMessages')
-  for (let i = first, bytes = 0; i < end; i++) {
+  // Bytes in streams change a principal's share of the quota, so its room must be computed again for each message.
+  const last = streams.length > 0 && hasClaims(state.usage.sender ?? '') ? first + 1 : end
+  for (let i = first, bytes = 0; i < last; i++) {
     bytes += bytesOfCopies(frame.size(i), queues.length, streams.length)
     if (bytes > room) return i > first ? i : quotaRejection(state, quotaOwner, 'diskBytes', bytes)!
     const copies = (i - first + 1) * queues.length
     if (copies > copiesMax) return i > first ? i : quotaRejection(state, quotaOwner, 'queuedMessages', copies)!
   }
-  return end
+  return last
 }

@@ -52,7 +52,7 @@ export function bytesOfCopies(size: number, queues: number, streams: number): nu
 
 /** Returns what a queued message counts toward its owner's quotas, or undefined if no such quota applies. */
 export function usageInQueue(state: State, quotaOwner: string | undefined, size: number): MessageUsage | undefined {
-  return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(userNameOf(quotaOwner), bytesInQueue(size)) : undefined
+  return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(quotaOwner, bytesInQueue(size)) : undefined
 }
 
 /**
@@ -67,7 +67,7 @@ export function* rangesByUsage(
   range: MessageRange,
 ): IterableIterator<MessageRange> {
   for (let i = 0; i < range.count; ) {
-    const usage = usageInQueue(state, state.usage.quotaOwner, frame.size(first + i))!
+    const usage = usageInQueue(state, state.usage.sender, frame.size(first + i))!
     let end = i + 1
     while (end < range.count && bytesInQueue(frame.size(first + end)) === usage.bytes) end++
     yield withMetadata(partOf(range, i, end - i), withUsage(range.metadata, usage))

@@ -4,7 +4,7 @@
  * counts its own objects.
  */
 import type { MessageUsage } from '../../base/message-usage.ts'
-import { type Subtotal, UserTally } from '../../base/tally.ts'
+import { PrincipalTally, type Subtotal, UserTally } from '../../base/tally.ts'
 
 /** The cache of `MessageUsage` objects is cleared when it reaches this size. */
 const USAGES_CACHED_MAX = 2 ** 14
@@ -28,8 +28,8 @@ export class StreamUsage {
 
 export class Usage {
   // The following counters are keyed by the quota owner of each message or value.
-  readonly diskBytes = new UserTally()
-  readonly queuedMessages = new UserTally()
+  readonly diskBytes = new PrincipalTally()
+  readonly queuedMessages = new PrincipalTally()
   readonly delayedMessages = new UserTally()
   readonly redisKeys = new UserTally()
   readonly redisBytes = new UserTally()
@@ -50,6 +50,8 @@ export class Usage {
    * frames, and so is not part of the state.
    */
   quotaOwner: string | undefined
+  /** The principal who sends that frame's messages. It is the quota owner of their copies in queues. */
+  sender: string | undefined
   /** The session of the publish frame that is being applied. */
   session: number | undefined
   /** Caches `MessageUsage` objects by quota owner and size, so that a long backlog's messages share their metadata. */

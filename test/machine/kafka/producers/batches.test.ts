@@ -43,6 +43,20 @@ describe('a batch', () => {
     expect([send(2), send(2), send(1), ready('q')]).toEqual([0, 'QueueFull', 2, [3]])
   })
 
+  it("of a customer has only the customer's keys, and no priority", () => {
+    const { world, client, send } = producerScene()
+    client.control({ type: 'setUser', user: 'customer', rights: { write: ['s'], publish: ['s', 'a.{{sub}}'] } })
+    const from = world.open({ user: 'customer sub=bob', isLocal: true })
+    const batches = [['bob', 'ann'], [{ priority: 9 }], ['bob', {}, 'bob.7']]
+    expect(batches.map((messages) => send(messages, { from }))).toEqual(['Forbidden', 'Forbidden', 0])
+    // The keys inside a stored batch cannot be checked. Other producers go on storing theirs.
+    const stored = { decodedBytes: 100, size: 80 }
+    expect([send(4, { ...stored, from }), send(4, { ...stored, from: world.open({ isLocal: true }) })]).toEqual([
+      'Conflict',
+      3,
+    ])
+  })
+
   it('with keys reaches every bound queue', () => {
     const { client, send, ready } = producerScene()
     for (const queue of ['q', 'r']) client.queue(queue, 's')
