@@ -19,7 +19,7 @@ import { ALL_QUOTAS, IDENTITY_QUOTAS, type QuotaChanges, quotaProblem } from '..
 import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
-import { flag } from '../base/option-values.ts'
+import { flag, shown } from '../base/option-values.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
@@ -89,13 +89,19 @@ function checkPermissions({ accessKeys, trust, rights, denied, quotas }: Limits)
     [trust, trustProblem],
     [rights, permissionProblem],
     [denied, deniedProblem],
-    [quotas, quotaProblem],
+    [quotas, quotaValueProblem],
   ] as const
   for (const [part, problemOf] of parts) {
     for (const [name, value] of Object.entries(defined(part ?? {}))) {
       rejectProblem(problemOf(name, value))
     }
   }
+}
+
+/** The state machine's text cannot show the value, since it must not change. */
+function quotaValueProblem(quota: string, value: unknown): string | undefined {
+  const problem = quotaProblem(quota, value)
+  return problem && `${problem}, not ${typeof value === 'string' ? `the string '${value}'` : shown(value)}`
 }
 
 /**

@@ -258,9 +258,8 @@ export class SingleMessageCall {
   #refOf(call: string, selector: MessageSelector): MessageRef | PublishSearch {
     const { idPrefix } = this.#session.settles
     if (typeof selector === 'string') return readPublishId(selector, idPrefix) ?? readId(selector, idPrefix)
-    if (isOptions(selector) && selector.dedupId !== undefined)
-      return { dedupId: checkText('dedupId', selector.dedupId) }
-    throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }, ${insteadOfId(selector)}`)
+    checkSelector(call, selector)
+    return { dedupId: checkText('dedupId', selector.dedupId) }
   }
 
   /**
@@ -342,4 +341,9 @@ function idOf({ session, sequence }: MessageId): MessageId {
 
 function* chunksOf<T>(items: readonly T[]): Generator<T[]> {
   for (let at = 0; at < items.length; at += limits.namedMessagesMax) yield items.slice(at, at + limits.namedMessagesMax)
+}
+
+export function checkSelector(call: string, selector: MessageSelector): void {
+  if (typeof selector === 'string' || (isOptions(selector) && selector.dedupId !== undefined)) return
+  throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }, ${insteadOfId(selector)}`)
 }

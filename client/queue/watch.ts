@@ -10,8 +10,8 @@ import type { Settings } from '../base/connect-options.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { Session } from '../session.ts'
-import { isDedupId, type JobQueries, RETRY_MS } from './jobs.ts'
-import type { MessageSelector } from './single-messages.ts'
+import { type JobQueries, RETRY_MS } from './jobs.ts'
+import { checkSelector, type MessageSelector } from './single-messages.ts'
 import { type JobStatus, jobStatus, statusOf } from './status.ts'
 
 /** The least time between two polls, so that a job that reports all the time costs little. */
@@ -25,6 +25,7 @@ export async function* watchJob(
   settings: Settings,
 ): AsyncGenerator<JobStatus, void> {
   rejectUnknown('watch', options, ['signal'], 'second')
+  checkSelector('watch', selector)
   const { clock, machineVersion } = session
   const signal = options?.signal
   const persistently = async <T>(call: () => Promise<T>): Promise<T> => {
@@ -41,7 +42,7 @@ export async function* watchJob(
   }
   const lookUp = (job: MessageSelector) => persistently(() => statusOf(jobs, job, { signal }, session, settings))
   await machineVersion.until(featureVersions.jobWatches, 'watches of jobs', settings.publishTimeoutMs, signal)
-  const id = isDedupId(selector) ? (await lookUp(selector)).id : selector
+  const id = typeof selector === 'string' ? selector : (await lookUp(selector)).id
   if (id === undefined) return yield { state: 'unknown' }
 
   let seen: SeenJob = {}

@@ -318,6 +318,28 @@ it('explains and changes patterns with placeholders in the CLI, and exports them
   expect(await root.admin.users()).toMatchObject([{ rights, denied: { subscribe: ['inbox.eve.#'] } }])
 })
 
+it('warns of single braces, and names a quota that is no number', async () => {
+  const { mesh, root } = await start()
+  const user = (...args: string[]) => runCli(['user', ...args, '-s', mesh.url('n1'), '--token', 'master'])
+  const warning = "the pattern 'inbox.{sub}.#' matches its braces literally: a placeholder has the form {{sub}}"
+  expect((await user('add', 'page', '--trust', 'corp:aud=page', '--read', 'inbox.{sub}.#')).stderr).toContain(warning)
+  expect((await user('allow', 'page', '--write', 'inbox.{sub}.#')).stderr).toContain(warning)
+  expect((await user('allow', 'page', '--write', 'bull:{mails}:*', '--write', 'a.{{sub}}')).stderr).toBe('')
+  expect((await root.admin.diffDefinitions(await root.admin.exportDefinitions())).warnings).toEqual([warning])
+  const quotas = { messagesPerSecond: '20' as never }
+  await expect(root.admin.setUser('page', { quotas })).rejects.toThrow("not the string '20'")
+})
+
+it.each([undefined, null, {}])('refuses to watch the job %j', async (id) => {
+  const { ann } = await start()
+  const refusal = { code: 'Validation', message: expect.stringContaining('watch takes the id of a message') }
+  await expect(
+    orders(ann)
+      .watch(id as never)
+      .next(),
+  ).rejects.toMatchObject(refusal)
+})
+
 it("shows the previous release's braces as literal before the upgrade is finalized", async () => {
   const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['master'], machineVersionMax: 9 }, 1))
   const root = await mesh.client('n1', { token: 'master', logger: false })

@@ -6,7 +6,7 @@ import { permissionProblem } from './permissions/validation.ts'
 export function protectedPatternProblem(pattern: unknown): string | undefined {
   if (typeof pattern !== 'string') return 'the pattern is not a string'
   if (hasKind(pattern)) return "in a protected pattern, '#' must be a whole word"
-  return permissionProblem('queues', [pattern])
+  return permissionProblem('queues', [pattern], true, false)
 }
 
 /** Returns the first of the patterns that covers the name. */

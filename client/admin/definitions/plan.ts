@@ -8,6 +8,7 @@ import { defaultOf, LIMIT_NAMES, type LimitName } from '../../../wire/model/clus
 import { withoutStrategy } from '../../../wire/model/dead-letter-strategy.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { covers, overlaps } from '../../../wire/model/permissions/patterns.ts'
+import { placeholderWarnings } from '../../../wire/model/permissions/placeholders.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { plainPermissions } from '../../../wire/model/permissions/types.ts'
 import { amqpDefaultsOf, type DefaultName, Protocol } from '../../../wire/model/protocol-defaults.ts'
@@ -138,7 +139,7 @@ class Planner {
     return {
       changes: this.#changes,
       problems: [...this.#problems, ...(isRefused ? [...uncovered, adviceFor(uncovered)] : [])],
-      warnings: [...this.#warnings, ...uncovered],
+      warnings: [...this.#warnings, ...uncovered, ...(this.#wanted.users ?? []).flatMap(placeholderWarnings)],
       definitions: Object.fromEntries(sections),
       removed: this.#removed,
     }

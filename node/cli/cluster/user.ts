@@ -7,6 +7,7 @@ import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../..
 import { MeshError } from '../../../wire/errors.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import { sharedSourceOf } from '../../../wire/model/permissions/decisions.ts'
+import { placeholderWarnings } from '../../../wire/model/permissions/placeholders.ts'
 import {
   type PatternRight,
   type PlainRight,
@@ -307,7 +308,7 @@ async function setUser(
   // Warnings are muted, because creating the first user or changing the caller's own credentials ends this connection.
   muteWarnings(client)
   await admin.setUser(name, { ...changes, ...(key && { accessKeys: { ...changes.accessKeys, [key.id]: true } }) })
-  for (const warning of warnings) printNote(`warning: ${warning}`)
+  for (const warning of [...warnings, ...placeholderWarnings(changes)]) printNote(`warning: ${warning}`)
   return key
 }
 
@@ -330,7 +331,7 @@ async function changePermissions(
     const user = await userNamed(client, name)
     const { changes, notes } = isGrant ? allow(user, requested) : deny(user, requested)
     await client.admin.setUser(name, changes)
-    for (const note of notes) printNote(note)
+    for (const note of [...notes, ...placeholderWarnings({ rights: requested })]) printNote(note)
   })
 }
 

@@ -159,8 +159,12 @@ function readChanges(state: State, fields: Fields): Changes | string {
   const problem =
     firstProblem(accessKeys, accessKeyProblem) ??
     firstProblem(trust, (rule, change) => trustProblem(rule, change, !rules.hasAuthorityClaims)) ??
-    firstProblem(rights, (name, value) => permissionProblem(name, value, rules.hasFinePermissions)) ??
-    firstProblem(denied, (name, value) => deniedProblem(name, value, rules.hasFinePermissions)) ??
+    firstProblem(rights, (name, value) =>
+      permissionProblem(name, value, rules.hasFinePermissions, rules.hasPlaceholders),
+    ) ??
+    firstProblem(denied, (name, value) =>
+      deniedProblem(name, value, rules.hasFinePermissions, rules.hasPlaceholders),
+    ) ??
     firstProblem(quotas, (name, value) => quotaProblem(name, value, knownQuotas))
   return problem ?? { password, scram, tokens: digests, accessKeys, trust, rights, denied, quotas, metadata }
 }

@@ -113,3 +113,20 @@ it('keeps a pattern of machine version 9 literal until it is set again', () => {
   set({ rights: { publish: ['a.{{sub}}'] } })
   expect(permissions(ANN).rights).toEqual({ publish: ['a.ann'] })
 })
+
+it('takes back a pattern that the upgrade has escaped beyond the longest name', () => {
+  start(9)
+  const longest = '{{'.padEnd(limits.nameBytesMax, 'x')
+  expect([set({ rights: { write: [`{{${longest}`] } }), set({ rights: { write: [longest] } })]).toEqual([
+    'Validation',
+    'ok',
+  ])
+  world.machine.raise(10)
+  world.apply()
+  const { rights } = world.machine.users.stored('customer')!
+  expect([set({ rights }), set({ denied: rights }), set({ rights: { write: [`{{${longest}x`] } })]).toEqual([
+    'ok',
+    'ok',
+    'Validation',
+  ])
+})

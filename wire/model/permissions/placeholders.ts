@@ -8,6 +8,8 @@ import { encodeWord, placeholdersOf, USER_PLACEHOLDER } from './principal.ts'
 import type { DeniedPatterns, Permissions, UserRights } from './types.ts'
 
 const PLACEHOLDER = /\{\{\{\{|\{\{([^{}]*)\}\}/g
+/** Only a whole word, since the hash tags of Redis's keys are usually a part of one. */
+const SINGLE_BRACES = /(?:^|\.)\$?\{([^{}.]+)\}(?:\.|$)/
 const CLAIM_NAME = /^[^=*#\s]{1,128}$/
 /** Marks the place of a placeholder. No valid pattern has this character. */
 const MARK = '\0'
@@ -20,16 +22,19 @@ function namesIn(pattern: string): string[] {
   return [...pattern.matchAll(PLACEHOLDER)].flatMap(([, name]) => name ?? [])
 }
 
-/** All granted and denied patterns that have a placeholder or escaped braces. */
-export function patternsWithBraces({
-  rights,
-  denied,
-}: {
+interface PatternLists {
   readonly rights?: UserRights | undefined
   readonly denied?: DeniedPatterns | undefined
-}): string[] {
+}
+
+function patternsOf({ rights, denied }: PatternLists): string[] {
   const lists = [...Object.values(rights ?? {}), ...Object.values(denied ?? {})]
-  return lists.flatMap((list) => (Array.isArray(list) ? list.filter((pattern) => pattern.includes('{{')) : []))
+  return lists.flatMap((list) => (Array.isArray(list) ? list : []))
+}
+
+/** All granted and denied patterns that have a placeholder or escaped braces. */
+export function patternsWithBraces(lists: PatternLists): string[] {
+  return patternsOf(lists).filter((pattern) => pattern.includes('{{'))
 }
 
 /** The claims that the placeholders name, sorted. */
@@ -59,6 +64,20 @@ export function placeholderProblem(pattern: string): string | undefined {
 /** Returns the pattern that matches what `literal` would match if there were no placeholders. */
 export function escapeBraces(literal: string): string {
   return literal.replaceAll('{{', '{{{{')
+}
+
+/** Escapes do not count toward a pattern's length, since the upgrade adds them to patterns of any length. */
+export function unescapeBraces(pattern: string): string {
+  return pattern.replaceAll('{{{{', '{{')
+}
+
+/** Returns a warning for each pattern with a word such as `{sub}`, which was probably meant as a placeholder. */
+export function placeholderWarnings(lists: PatternLists): string[] {
+  return [...new Set(patternsOf(lists))].flatMap((pattern) => {
+    const name = SINGLE_BRACES.exec(splitKind(pattern)[1])?.[1]
+    if (name === undefined) return []
+    return `the pattern '${pattern}' matches its braces literally: a placeholder has the form {{${name}}}`
+  })
 }
 
 /** Returns the pattern that matches the names of all values. */

@@ -3,13 +3,19 @@
 import { limits } from '../../limits.ts'
 import { patternProblem } from '../names.ts'
 import { isPrefix, splitKind } from './patterns.ts'
+import { unescapeBraces } from './placeholders.ts'
 import { isFinePermission, patternPermissions, plainPermissions } from './types.ts'
 
 /**
  * Returns why this value is invalid for the permission, or undefined if it is valid. `isFine` is false for the rules
  * before machine version 6.
  */
-export function permissionProblem(permission: string, value: unknown, isFine = true): string | undefined {
+export function permissionProblem(
+  permission: string,
+  value: unknown,
+  isFine = true,
+  hasEscapes = true,
+): string | undefined {
   const plain = Object.keys(plainPermissions).filter((name) => isFine || name !== 'policymaker')
   if (plain.includes(permission))
     return typeof value === 'boolean' ? undefined : `the right '${permission}' is not true or false`
@@ -22,14 +28,21 @@ export function permissionProblem(permission: string, value: unknown, isFine = t
   }
   for (const pattern of value as readonly unknown[]) {
     if (typeof pattern !== 'string') return `a pattern of the right '${permission}' is not a string`
-    const problem = isFine ? finePatternProblem(permission, pattern) : patternProblem(pattern)
+    const problem = isFine
+      ? finePatternProblem(permission, hasEscapes ? unescapeBraces(pattern) : pattern)
+      : patternProblem(pattern)
     if (problem !== undefined) return problem
   }
   return undefined
 }
 
-export function deniedProblem(permission: string, value: unknown, isFine = true): string | undefined {
-  if (listNames(isFine).includes(permission)) return permissionProblem(permission, value, isFine)
+export function deniedProblem(
+  permission: string,
+  value: unknown,
+  isFine = true,
+  hasEscapes = true,
+): string | undefined {
+  if (listNames(isFine).includes(permission)) return permissionProblem(permission, value, isFine, hasEscapes)
   return `only these rights have patterns to deny: ${listNames(isFine).join(', ')}`
 }
 
