@@ -24,6 +24,7 @@ import {
 } from './admin/index.ts'
 import { fetchDocument } from './auth/fetch-document.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
+import { stoppedError } from './base/stopped.ts'
 import { S3Client } from './bucket/s3/client.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
@@ -459,7 +460,7 @@ export class Node {
     const byDefault = options.user === undefined ? { token: this.#ownToken } : {}
     const open = inProcessSockets(gateway)
     const openUnlessStopped: typeof open = (url, handlers) => {
-      if (this.#stopped !== undefined) throw new MeshError('Closed', 'the node is stopped')
+      if (this.#stopped !== undefined) throw stoppedError()
       return open(url, handlers)
     }
     return connectWith(openUnlessStopped, { servers: this.url, ...byDefault, ...options })

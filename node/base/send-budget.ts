@@ -139,14 +139,15 @@ export class SendBudget extends MemoryBudget {
     }
     const nowMs = this.#clock.now()
     const ageOf = ({ sinceMs }: Listener) => Math.min(nowMs - sinceMs, BURST_MS)
-    // First those whose time is over, as far as they alone take more than half of the budget.
+    // First drop the listeners that have not read for `BURST_MS`, as far as they alone take more than half of the budget.
     let allowed = this.bytesMax / 2
     for (const [share, listener] of [...this.#listeners].sort(([a], [b]) => b.pushedBytes - a.pushedBytes)) {
       if (!holdMoreThan(allowed)) break
       if (ageOf(listener) < BURST_MS) allowed += share.pushedBytes
       else drop(share, listener)
     }
-    // Then any, if the burst is too large. Weighing by age spares a client that has had no time to read yet.
+    // If the unread bytes still exceed what a burst may take, drop listeners of any age until the rest fits. Their bytes
+    // are weighted by age, which spares a client that has had no time to read yet.
     let [messages, reply] = [0, 0]
     for (const [share, { isReply, firstBytes }] of this.#listeners) {
       if (isReply) reply = Math.max(reply, share.pushedBytes)

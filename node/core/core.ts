@@ -18,6 +18,7 @@ import type { Endpoint } from '../../wire/model/endpoint.ts'
 import { Access } from '../auth/access.ts'
 import { Issuers } from '../auth/issuers.ts'
 import { BackupSource } from '../backup/source.ts'
+import { stoppedError } from '../base/stopped.ts'
 import { packageVersion } from '../base/version.ts'
 import { NodeBucket } from '../bucket/bucket.ts'
 import { firstShareOf } from '../checkpointing/checkpointer.ts'
@@ -32,9 +33,9 @@ import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
 import { encodeNodeCommand, NODES_MAX } from '../machine/index.ts'
 import { AddressBook } from '../members/address-book.ts'
-import type { Admission } from '../members/admission.ts'
 import { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { MemberReplacer } from '../members/member-replacer.ts'
+import type { MemberRequests } from '../members/member-requests.ts'
 import { MembershipOperations } from '../members/membership-operations.ts'
 import { MembershipService } from '../members/membership-service.ts'
 import { AlarmReporter } from '../memory/alarm-reporter.ts'
@@ -179,8 +180,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
 
   readonly #onFatal = (error: unknown): void => this.fail(error)
 
-  get admission(): Admission {
-    return this.membershipService.admission
+  get memberRequests(): MemberRequests {
+    return this.membershipService.memberRequests
   }
 
   #makeSpace(): FreeSpace {
@@ -598,7 +599,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
 
   async #stop(): Promise<void> {
     const hasFailed = this.#failure !== undefined
-    this.readiness.close(new MeshError('Closed', 'the node is stopped'))
+    this.readiness.close(stoppedError())
     this.replacer.stop()
     this.membershipService.stop()
     this.machineUpgrade.stop()

@@ -12,8 +12,8 @@
  * leader that failed before it committed the addition.
  *
  * A node whose id is not in the membership is never added for connecting, however often it does (trap 18): it must ask
- * to join (admission.ts), or an operator adds it. The replacer starts one change at a time, and retries changes that Raft
- * rejects. On every node it also logs the members that have no address.
+ * to join (member-requests.ts), or an operator adds it. The replacer starts one change at a time, and retries changes
+ * that Raft rejects. On every node it also logs the members that have no address.
  */
 import {
   allMembers,

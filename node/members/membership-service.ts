@@ -10,8 +10,8 @@ import { connectionTimersOf } from '../config/peer-timeout.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Replica } from '../replica/replica.ts'
 import { type AddressBook, hasAddresses } from './address-book.ts'
-import { Admission } from './admission.ts'
 import { JoinedLearners } from './joined-learners.ts'
+import { MemberRequests } from './member-requests.ts'
 import { type MembershipOperations, soleFounderProblem } from './membership-operations.ts'
 import { OwnMembership } from './own-membership.ts'
 
@@ -31,7 +31,7 @@ export interface MembershipServiceOptions {
 }
 
 export class MembershipService {
-  readonly admission: Admission
+  readonly memberRequests: MemberRequests
   readonly own: OwnMembership
   readonly #learners: JoinedLearners
   readonly #options: MembershipServiceOptions
@@ -42,11 +42,11 @@ export class MembershipService {
     const shared = { ...options, logger: config.logger, timeoutMs: connectionTimersOf(config).handshakeTimeoutMs }
     this.#options = options
     this.#learners = new JoinedLearners({ ...shared, driver: replica.driver })
-    this.admission = new Admission({ ...shared, own: config.id, learners: this.#learners })
+    this.memberRequests = new MemberRequests({ ...shared, own: config.id, learners: this.#learners })
     this.own = new OwnMembership({
       ...options,
       self: () => mesh.self,
-      answer: (caller, call) => this.admission.answer(caller, call),
+      answer: (caller, call) => this.memberRequests.answer(caller, call),
     })
   }
 

@@ -1,10 +1,12 @@
 /**
  * This node's requests about its own membership: it asks the leader to add it, to store its address, or to let it leave
- * (admission.ts answers). A node that has had no leader for a while asks too. It so learns that it was removed, or where
+ * (member-requests.ts answers). A node that has had no leader for a while asks too. It so learns that it was removed, or where
  * a leader is that its log does not list.
  */
+
 import { allMembers, type Clock, isAmong, isSameMember, type Member } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { stoppedError } from '../base/stopped.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
 import type { CallAnswer } from '../peers/member-calls.ts'
@@ -212,7 +214,7 @@ export class OwnMembership {
     const deadlineMs = clock.now() + LEAVE_MS
     let refusedAtMs: number | undefined
     for (;;) {
-      if (this.#isStopped) throw new MeshError('Closed', 'the node is stopped', { outcome: 'unknown' })
+      if (this.#isStopped) throw stoppedError({ outcome: 'unknown' })
       const { isDone, refusal } = await this.#callLeader('leave')
       if (isDone) return
       refusedAtMs = refusal?.code === 'Precondition' ? (refusedAtMs ?? clock.now()) : undefined

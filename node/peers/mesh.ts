@@ -132,7 +132,7 @@ export class Mesh implements Transport {
     this.#listener = new Listener(options, {
       urlOf: (peer) => this.urlOf(peer.node) ?? this.#unlistedUrl(peer),
       onConnection: (connection) => this.#onConnection(connection, 'accepted'),
-      onCall: (caller, call) => this.#node.admission.answer(caller, call),
+      onCall: (caller, call) => this.#node.memberRequests.answer(caller, call),
     })
   }
 

@@ -30,7 +30,7 @@ export interface MeshNode {
     /** Whether a node at this address may join by itself. */
     trusts(url: string): boolean
   }
-  readonly admission: { answer(caller: PeerIdentity, call: MemberCall): Promise<CallAnswer> }
+  readonly memberRequests: { answer(caller: PeerIdentity, call: MemberCall): Promise<CallAnswer> }
 }
 
 /** Receives the log frames that other nodes forward to the leader. `Proposer` implements it. */

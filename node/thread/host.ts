@@ -2,6 +2,7 @@
  * The service's side of a node that runs on a worker thread, and so shares neither its event loop nor its heap (ADR 80).
  * This side loads the SDK, and none of the node's code.
  */
+
 import { MessageChannel, receiveMessageOnPort, type Worker } from 'node:worker_threads'
 import type { OpenSocket } from '../../client/connection/socket.ts'
 import { connectWith } from '../../client/index.ts'
@@ -10,6 +11,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { adaptIfPino } from '../../wire/pino-adapter.ts'
 import type { NodeStatus } from '../admin/index.ts'
 import { nextTick } from '../base/clock.ts'
+import { stoppedError } from '../base/stopped.ts'
 import type { BaseNodeOptions } from '../config/config.ts'
 import type { EmbeddedNode } from '../embedded-node.ts'
 import { isLogger, type LogFields, type Logger } from '../logging/logger.ts'
@@ -184,10 +186,6 @@ class NodeThread {
     else if (this.#failure !== undefined) this.failed.reject(this.#failure)
     this.#exited.resolve()
   }
-}
-
-function stoppedError(): MeshError {
-  return new MeshError('Closed', 'the node is stopped')
 }
 
 function crashOf(error: unknown): unknown {

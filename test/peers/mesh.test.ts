@@ -63,7 +63,7 @@ class Station {
         onReplaced: quiet,
       },
       addresses: { ofUnlisted: () => undefined, trusts: () => false },
-      admission: { answer: async () => ({}) },
+      memberRequests: { answer: async () => ({}) },
       dataLossGuard: {
         knownBootOf: () => 7,
         onKnownBoot: (from, bootId) => void this.known.push(`${from} ${bootId}`),

@@ -201,14 +201,14 @@ const joins: readonly Mutation[] = [
   mutate(
     'let a removed directory join by itself',
     'a supervisor does not bring a removed node back',
-    ['node/members/admission.ts', '(caller.joined || isAmong(membership?.removed ?? [], member))', 'false'],
+    ['node/members/member-requests.ts', '(caller.joined || isAmong(membership?.removed ?? [], member))', 'false'],
     under({ leaveOne: [800, 0] }),
     withoutUpgrades,
   ),
   mutate(
     'let a voter leave while another one is down',
     'a node that leaves puts no quorum at risk',
-    ['node/members/admission.ts', '() => this.#requireQuorumWithout(member)', '() => {}'],
+    ['node/members/member-requests.ts', '() => this.#requireQuorumWithout(member)', '() => {}'],
     under({ leaveOne: [1_500, 0], stopOne: [1_500, 0] }),
     ['test/system/swarm.ts', 'random.pick([3, 3, 3, 5])', '5'],
     [

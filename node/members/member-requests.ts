@@ -20,7 +20,7 @@ import type { JoinedLearners } from './joined-learners.ts'
 import type { MembershipOperations } from './membership-operations.ts'
 import { spareVoters } from './spare-voters.ts'
 
-export interface AdmissionOptions {
+export interface MemberRequestsOptions {
   readonly own: string
   readonly logger: Logger
   /** How long a call waits for its change of the membership, milliseconds. */
@@ -32,12 +32,12 @@ export interface AdmissionOptions {
   readonly learners: Pick<JoinedLearners, 'makeRoom'>
 }
 
-export class Admission {
-  readonly #options: AdmissionOptions
+export class MemberRequests {
+  readonly #options: MemberRequestsOptions
   /** The ids whose calls are being decided. */
   readonly #busy = new Set<string>()
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: MemberRequestsOptions) {
     this.#options = options
   }
 
