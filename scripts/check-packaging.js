@@ -115,7 +115,7 @@ async function contents() {
     /^monitoring\/.*\.(yml|json)$/,
     /^(docs|bench|jepsen-lite)\/.*\.(md|png|svg)$/,
     /^docs\/reference\/definitions\.schema\.json$/,
-    /^examples\/(README\.md|.*\.ts|chaos\/.*\.js|nestjs\/(package\.json|tsconfig\.json|README\.md))$/,
+    /^examples\/(README\.md|.*\.ts|(chaos|shop)\/.*\.(js|html)|outbox\/(README\.md|schema\.sql)|nestjs\/(package\.json|tsconfig\.json|README\.md))$/,
     /^([A-Z]+(\.md)?|package\.json)$/,
   ]
   const unexpected = files.filter((file) => !expected.some((pattern) => pattern.test(file)))

@@ -184,6 +184,7 @@ export function stagesOf(isFull) {
         hasTests: true,
       },
       { name: 'examples', command: 'npm run examples', lane: 'beside' },
+      { name: 'outbox', command: 'node scripts/install-programs.js postgres && npm run test:outbox', hasTests: true },
       { name: 'guide', command: 'node scripts/check-guide.js', lane: 'beside' },
       { name: 'packaging', command: 'npm run packaging', lane: 'beside' },
     ),

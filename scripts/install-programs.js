@@ -14,6 +14,7 @@
  * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 and 6.2, and Valkey 9.1, from conda-forge     |
  * | `kubernetes` | `npm run test:programs`                  | Helm, etcd and Kubernetes's API server, likewise        |
  * | `identity` | `npm run test:identity`                    | Keycloak 26.7 by mvn, oauth2-proxy, and their clients   |
+ * | `postgres` | `npm run test:outbox`                      | Debian's PostgreSQL, by apt-get                         |
  * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
  * | `windows`  | `node scripts/check-wine.js`               | Wine by apt-get, and Node 20 for Windows by micromamba  |
  */
@@ -82,6 +83,8 @@ const KUBERNETES_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.ca
 const KEYCLOAK_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/keycloak-26.7.3')
 const OAUTH2_PROXY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/oauth2-proxy-7.15.1')
 const PYTHON_CLIENTS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/identity-clients-1')
+/** test/outbox/postgres.ts runs a release in this folder. */
+const POSTGRES_FOLDER = '/usr/lib/postgresql'
 /** The recommended version of Node, or the oldest supported one for a developer who runs the recommended one. */
 const OTHER_NODE = process.versions.node.startsWith('24.') ? '20.19' : '24.16'
 /** The script `test:other-node` runs the Node in this folder. */
@@ -103,11 +106,12 @@ else if (wanted === 'job-frameworks') installJobFrameworks()
 else if (wanted === 'redis') installRedis()
 else if (wanted === 'kubernetes') installKubernetes()
 else if (wanted === 'identity') installIdentity()
+else if (wanted === 'postgres') installPostgres()
 else if (wanted === 'node') installOtherNode()
 else if (wanted === 'windows') installWindows()
 else
   exit(
-    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`kubernetes\`, \`job-frameworks\`, \`identity\`, \`node\`, \`windows\` or \`redis\`, not: ${wanted}`,
+    `The argument is \`bucket\`, \`rabbitmq\`, \`kafka\`, \`moto\`, \`celery\`, \`kubernetes\`, \`job-frameworks\`, \`identity\`, \`postgres\`, \`node\`, \`windows\` or \`redis\`, not: ${wanted}`,
   )
 
 function installDebianPackages() {
@@ -202,6 +206,13 @@ function installKeycloak() {
   }
   rmSync(path.join(KEYCLOAK_FOLDER, zip))
   writeFileSync(marker, '')
+}
+
+function installPostgres() {
+  const releases = existsSync(POSTGRES_FOLDER) ? readdirSync(POSTGRES_FOLDER) : []
+  if (releases.some((release) => existsSync(path.join(POSTGRES_FOLDER, release, 'bin/initdb')))) return
+  aptGet('update')
+  aptGet('install', '--yes', '--no-install-recommends', 'postgresql')
 }
 
 function installOtherNode() {

@@ -24,6 +24,7 @@ const suites = {
   'job-frameworks': ['frameworks/job-frameworks'],
   dashboard: ['dashboard/'],
   identity: ['identity/'],
+  outbox: ['outbox/'],
   memory: ['memory/fill/'],
   differential: ['differential/'],
   'differential-kafka': ['differential/kafka/'],
