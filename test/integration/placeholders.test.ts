@@ -353,6 +353,7 @@ it('lets a customer watch only its own store', async () => {
   const { root, logIn } = await start()
   await root.admin.setUser('customer', { rights: { read: ['carts.{{sub}}'] } })
   for (const name of ['carts.ann', 'carts.bob']) await root.store(name).declare()
+  await root.store('carts.bob').set('cup', 1)
   const ann = await logIn('ann')
   const onCurrent = () => root.store('carts.ann').set('teapot', 1)
   expect((await ann.store('carts.ann').watch(undefined, { onCurrent }).next()).value).toMatchObject({ key: 'teapot' })
