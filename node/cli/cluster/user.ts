@@ -331,7 +331,8 @@ async function changePermissions(
     const user = await userNamed(client, name)
     const { changes, notes } = isGrant ? allow(user, requested) : deny(user, requested)
     await client.admin.setUser(name, changes)
-    for (const note of [...notes, ...placeholderWarnings({ rights: requested })]) printNote(note)
+    for (const note of notes) printNote(note)
+    for (const warning of placeholderWarnings({ rights: requested })) printNote(`warning: ${warning}`)
   })
 }
 
