@@ -1,29 +1,14 @@
-/** The permissions for queues in the reference model, and how a queue's `deadLetter` depends on those of the user who set it. */
+/** How a queue's `deadLetter` depends on the permissions of the user who set it, in the reference model. */
 
-import type { FinePermission } from '../../../wire/model/permissions/types.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
 import { mayPassOn } from './claims.ts'
 import { queueNameProblem } from './names.ts'
 import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { has, isFedByDenied, isOnlyDenied, mayPublishToExchange, mayStoreOn } from './permissions.ts'
-import { userOf } from './principals.ts'
-import type { ModelQueue, ModelSession, ModelState } from './state.ts'
-
-type Actor = ModelSession | Pick<ModelSession, 'user'>
+import { type Actor, mayUse } from './queue-use.ts'
+import type { ModelQueue, ModelState } from './state.ts'
 
 const TOPICS = 'amq.topic'
-
-export function owns(model: ModelState, session: Actor, name: string): boolean {
-  const owner = model.queueNamed(name)?.owner
-  return (
-    userOf(model, session.user) !== undefined && ('id' in session ? owner === session : owner?.user === session.user)
-  )
-}
-
-export function mayUse(model: ModelState, session: Actor, permission: FinePermission, name: string): boolean {
-  const readsStream = model.machineVersion >= 7 && permission === 'read' && model.queueNamed(name)?.group !== undefined
-  return (owns(model, session, name) && !readsStream) || has(model, session, permission, name)
-}
 
 /** Whether the session may send dead letters there. */
 export function mayDeadLetterTo(

@@ -2,11 +2,11 @@
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { ObjectKind } from '../../../wire/model/permissions/patterns.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
-import { mayUse } from './authors.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem } from './names.ts'
 import { namedQueues } from './namespaces.ts'
 import { has } from './permissions.ts'
 import { isCustomer, nameOf } from './principals.ts'
+import { mayUse } from './queue-use.ts'
 import type { ModelSession, ModelState } from './state.ts'
 
 type Who = ModelSession | Pick<ModelSession, 'user'>

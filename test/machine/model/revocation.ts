@@ -1,9 +1,9 @@
 /** How the reference model ends the consumers and subscriptions that have become forbidden. */
 
-import { mayUse } from './authors.ts'
 import { removeBindings } from './exchanges.ts'
 import { isFedByDenied, isStreamDenied, passesDenied } from './permissions.ts'
 import { nameOf } from './principals.ts'
+import { mayUse } from './queue-use.ts'
 import { endConsumer } from './queues.ts'
 import { ANY_TEXT, type ModelConsumer, type ModelQueue, type ModelState, type ModelStream, matches } from './state.ts'
 

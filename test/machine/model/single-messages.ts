@@ -1,9 +1,9 @@
 /** Commands on single messages in the reference model. In its small states a handle always finds its message. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import { mayUse } from './authors.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
 import { queueNameProblem } from './names.ts'
 import { mayHaveLettersOf } from './permissions.ts'
+import { mayUse } from './queue-use.ts'
 import { type CommandResult, foreign } from './queues.ts'
 import { arrive, expire, moveBack, remove } from './settlement.ts'
 import { ANY_TEXT, type ModelMessage, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
