@@ -151,6 +151,11 @@ export class RawClient {
     return this.#session.sqsReceives.receive(options, signal)
   }
 
+  /** Resolves when all publishes, commands and settlements so far have their outcomes. Rejects like `settled`. */
+  async answered(): Promise<void> {
+    if (!this.isIdle) await Promise.all([this.#session.publisher.barrier(), this.settled()])
+  }
+
   /** Whether the cluster has answered all publishes, commands and settlements so far. */
   get isIdle(): boolean {
     return this.#session.publisher.sequencer.isIdle && this.#context.settles.isIdle

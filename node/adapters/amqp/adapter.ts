@@ -18,6 +18,7 @@ import type { Table } from './codec/types.ts'
 import { AmqpConnection } from './connection.ts'
 import { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { LocalReplies } from './methods/local-replies.ts'
+import { PendingWrites } from './methods/pending-writes.ts'
 import { StreamBuffers } from './methods/stream-buffers.ts'
 import { startMethod } from './negotiation.ts'
 import { awaitHeader } from './protocol-header.ts'
@@ -60,6 +61,7 @@ class AmqpHandler implements ProtocolHandler {
       auditOf,
       countRefused,
       streamBuffers: new StreamBuffers(),
+      pendingWrites: new PendingWrites(),
     }
     cluster.onStall(() => {
       for (const connection of this.#connections) connection.sendHeartbeat()

@@ -47,6 +47,7 @@ const changingRoutes: ReadonlySet<Method['name']> = new Set([
 export class Channel implements ReceivingChannel {
   readonly #context: ChannelContext
   readonly #countRefused: ChannelServices['countRefused']
+  readonly #pendingWrites: ChannelServices['pendingWrites']
   readonly #raw: RawClient
   readonly #replies: ReplyAddress
   readonly #queues: Queues
@@ -65,6 +66,7 @@ export class Channel implements ReceivingChannel {
   constructor(context: ChannelContext, number: number, services: ChannelServices) {
     const { publicFacts, unknown, localReplies, auditOf } = services
     this.#countRefused = services.countRefused
+    this.#pendingWrites = services.pendingWrites
     const { host } = context
     this.#context = context
     this.#raw = RawClient.of(context.client)
@@ -99,7 +101,7 @@ export class Channel implements ReceivingChannel {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#transaction?.rollBack()
-    await this.#consumers.close()
+    await this.#consumers.close().finally(() => this.#pendingWrites.remove(this.#raw))
     this.#publisher.checkNoneLost()
   }
 
@@ -167,6 +169,7 @@ export class Channel implements ReceivingChannel {
     try {
       const publication = this.#publisher.prepare(method, content)
       if (this.#transaction !== undefined) return void this.#transaction.publish(publication)
+      this.#pendingWrites.add(this.#raw)
       return this.#publisher.send(publication).catch((error: unknown) => {
         throw this.#failed(error)
       })
@@ -226,7 +229,7 @@ export class Channel implements ReceivingChannel {
         return await this.#consumers.get(this.#queues.resolve(method.queue), method)
       case 'basic.recover':
       case 'basic.recover-async':
-        return this.#recover(method)
+        return await this.#recover(method)
       case 'channel.flow':
         if (!method.active) throw new AmqpError(540, 'active=false')
         return { name: 'channel.flow-ok', active: true }
@@ -239,6 +242,7 @@ export class Channel implements ReceivingChannel {
         this.#transaction ??= new AmqpTransaction(this.#publisher, this.#consumers, this.#context.uncommitted)
         return { name: 'tx.select-ok' }
       case 'tx.commit':
+        this.#pendingWrites.add(this.#raw)
         await this.#transactional().commit()
         return { name: 'tx.commit-ok' }
       case 'tx.rollback':
@@ -254,9 +258,12 @@ export class Channel implements ReceivingChannel {
     return this.#transaction
   }
 
-  #recover({ name, requeue }: Method & { readonly requeue: boolean }): Method | undefined {
+  async #recover({ name, requeue }: Method & { readonly requeue: boolean }): Promise<Method | undefined> {
     if (!requeue) throw new AmqpError(540, 'requeue=false')
     for (const [, delivery] of this.#consumers.unacknowledged.takeAll()) this.#consumers.settle(delivery, 'requeue')
-    return name === 'basic.recover' ? { name: 'basic.recover-ok' } : undefined
+    if (name !== 'basic.recover') return undefined
+    // After the reply, a poll at any node must find the messages.
+    await this.#consumers.settled()
+    return { name: 'basic.recover-ok' }
   }
 }

@@ -6,6 +6,7 @@ import type { ChannelContext } from '../../../node/adapters/amqp/channel-context
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { UnknownArguments } from '../../../node/adapters/amqp/mapping/unknown-arguments.ts'
 import { LocalReplies } from '../../../node/adapters/amqp/methods/local-replies.ts'
+import { PendingWrites } from '../../../node/adapters/amqp/methods/pending-writes.ts'
 import { StreamBuffers } from '../../../node/adapters/amqp/methods/stream-buffers.ts'
 import type { AdapterHost } from '../../../node/adapters/shared/adapter.ts'
 import type { SessionView } from '../../../node/adapters/shared/session-view.ts'
@@ -186,6 +187,7 @@ it('a close fails if a publish without a confirm was lost', async () => {
     cluster: {} as AdapterHost['cluster'],
     config: {} as AdapterHost['config'],
     streamBuffers: new StreamBuffers(),
+    pendingWrites: new PendingWrites(),
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),
     auditOf: () => undefined,

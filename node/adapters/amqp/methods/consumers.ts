@@ -25,6 +25,7 @@ import { deliveredContent, hasDeliveryCount, originOf } from '../mapping/deliver
 import { generatedName } from '../mapping/generated-name.ts'
 import { readStreamConsumer } from '../mapping/stream-arguments.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
+import type { PendingWrites } from './pending-writes.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 import type { StreamBuffers } from './stream-buffers.ts'
 import { StreamConsumer, type StreamDelivery } from './stream-consumer.ts'
@@ -58,6 +59,7 @@ interface DeliverySettings {
 
 export interface ConsumerServices extends Pick<AdapterHost, 'viewOf' | 'cluster'> {
   readonly streamBuffers: StreamBuffers
+  readonly pendingWrites: PendingWrites
 }
 
 export class Consumers {
@@ -152,10 +154,7 @@ export class Consumers {
 
   async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
     const name = this.#context.host.fullName(queue)
-    // The log orders the poll after this connection's pending publishes and requeues. It also outlasts an election.
-    const mayBeEmpty = this.#raw.isIdle && looksEmpty(this.#view, name)
-    if (mayBeEmpty && (await isStillEmpty(this.#services.cluster, this.#view, name).catch(() => false)))
-      return { name: 'basic.get-empty' }
+    if (await this.#isEmpty(name)) return { name: 'basic.get-empty' }
     const delivery = await this.#raw.receive(name).catch((error: unknown) => {
       if (streamBehind(this.#view, name, error)) throw notForStreams(this.#context.host, 'basic.get', queue)
       throw ofQueue(this.#context.host, error, queue)
@@ -172,6 +171,7 @@ export class Consumers {
   }
 
   settle(delivery: OpenDelivery, settlement: AmqpSettlement): void {
+    this.#services.pendingWrites.add(this.#raw)
     delivery.end(settlements[settlement])
   }
 
@@ -194,6 +194,15 @@ export class Consumers {
     await this.#raw.settled()
     // The channel's prefetch limit is removed, since a later channel may reuse the channel number.
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
+  }
+
+  /** Answers a poll without a log entry. If the result is false, the log must decide. It also outlasts an election. */
+  async #isEmpty(name: string): Promise<boolean> {
+    const { cluster, pendingWrites } = this.#services
+    // A connection that has just written often polls for the result, and the log gives it that in one round.
+    if (!this.#raw.isIdle || !looksEmpty(this.#view, name)) return false
+    await pendingWrites.applied()
+    return await isStillEmpty(cluster, this.#view, name).catch(() => false)
   }
 
   async #consumeStream(
