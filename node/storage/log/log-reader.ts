@@ -28,10 +28,10 @@ const GAP_BYTES_MAX = 64 * 1024
 /** Size of one disk read, unless a single record is larger. */
 const SPAN_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The most segment files that stay open for reading. Opening a file again costs little compared to a read, and some
- * systems allow few descriptors.
+ * The most segment files that stay open for reading, which is 1 GiB of the log by default. Opening a file again costs
+ * many times as much as the read of a part, but some systems allow few descriptors.
  */
-const OPEN_FILES_MAX = 8
+const OPEN_FILES_MAX = 32
 
 export type OnCorrupt = (index: LogIndex, location: RecordLocation, error: DamagedLogError) => void
 
@@ -49,8 +49,15 @@ interface Span extends Part {
   readonly to: number
 }
 
+interface PartRead {
+  readonly part: Part
+  readonly buffer: Buffer
+}
+
 interface OpenSegment {
   readonly file: Promise<File>
+  /** The file, once a read has waited for it. */
+  opened?: File
   reads: number
 }
 
@@ -63,7 +70,7 @@ export class LogReader {
   /** The open segments, in order of last use. */
   readonly #open = new Map<number, OpenSegment>()
   /** The reads of parts that wait for their turn, if a further one may join them. */
-  #joinable: { readonly parts: Part[]; readonly read: Promise<Buffer[]> } | undefined
+  #joinable: { readonly parts: PartRead[]; readonly read: Promise<Buffer[]> } | undefined
 
   constructor(files: Files, directory: string, identity: LogIdentity) {
     this.#files = files
@@ -105,19 +112,21 @@ export class LogReader {
 
   /** Reads a part of a record. The caller must verify the bytes, which may be fewer. Rejects like `read`. */
   async readPart(part: Part): Promise<Buffer> {
-    const parts: Part[] = []
+    const buffer = Buffer.allocUnsafe(part.bytes)
+    if (this.#open.get(part.sequence)?.opened?.readCached?.(buffer, part.offset) === part.bytes) return buffer
+    const parts: PartRead[] = []
     this.#joinable ??= { parts, read: this.#run(() => this.#readParts(parts)) }
     const joined = this.#joinable
-    const count = joined.parts.push(part)
+    const count = joined.parts.push({ part, buffer })
     if (count === PARTS_PER_READ) this.#joinable = undefined
     return (await joined.read)[count - 1]!
   }
 
-  async #readParts(parts: readonly Part[]): Promise<Buffer[]> {
+  async #readParts(parts: readonly PartRead[]): Promise<Buffer[]> {
     // Let the reads that are requested at the same time join.
     await undefined
     if (this.#joinable?.parts === parts) this.#joinable = undefined
-    const reads = parts.map((part) => this.#readSpan(part, Buffer.allocUnsafe(part.bytes)))
+    const reads = parts.map(({ part, buffer }) => this.#readSpan(part, buffer))
     // Even if one fails, no file may be closed before the others have ended.
     await Promise.allSettled(reads)
     return await Promise.all(reads)
@@ -165,7 +174,8 @@ export class LogReader {
     const segment = this.#use(span.sequence)
     let read: number
     try {
-      read = await readAround(await segment.file, buffer, span.offset)
+      segment.opened = await segment.file
+      read = await readAround(segment.opened, buffer, span.offset)
     } catch (cause) {
       throw new StorageFailedError(`${this.#path(span)} cannot be read`, { cause })
     } finally {
