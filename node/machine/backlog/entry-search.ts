@@ -20,6 +20,8 @@ export interface EntrySearch {
   readonly needsOrderKey: boolean
   /** A further filter on the log index of a message. It runs before any object is allocated for that message. */
   readonly accepts?: (index: number) => boolean
+  /** If set, a list may leave out the ranges that have none of these positions, so that it allocates nothing for them. */
+  readonly positions?: readonly number[]
 }
 
 /** Called for each range of messages that a search finds. `dueMs` is the range's due time, if the range is delayed. */
@@ -28,6 +30,12 @@ export type RangeVisitor = (range: MessageRange, dueMs: number) => void
 export function isWanted(search: EntrySearch, index: number, orderIndex: number): boolean {
   if (index < search.first || index > search.last || (search.needsOrderKey && orderIndex === 0)) return false
   return search.accepts?.(index) ?? true
+}
+
+export function hasWantedPosition({ positions }: EntrySearch, first: number, count: number): boolean {
+  if (positions === undefined) return true
+  for (const position of positions) if (position >= first && position < first + count) return true
+  return false
 }
 
 /**

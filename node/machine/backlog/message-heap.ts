@@ -8,7 +8,14 @@
  * A snapshot shares the columns with the heap (copy on write).
  */
 
-import { type EntrySearch, EntrySummary, isWanted, type RangeVisitor, SUMMARIZED_ROWS_MIN } from './entry-search.ts'
+import {
+  type EntrySearch,
+  EntrySummary,
+  hasWantedPosition,
+  isWanted,
+  type RangeVisitor,
+  SUMMARIZED_ROWS_MIN,
+} from './entry-search.ts'
 import { MetadataColumns, suitsColumns } from './keys/metadata-columns.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import { enqueuedAt, type MessageRange, numberOf, publishedNumber, withMetadata } from './order-key.ts'
@@ -138,7 +145,10 @@ export class MessageHeap {
     if (this.#summary?.mayMatch(search) === false) return
     for (let row = 0; row < this.#rowCount; row++) {
       const index = this.#numbers[ROW_NUMBERS * row + INDEX]!
-      if (isWanted(search, index, this.#optional?.indexAt(row) ?? 0)) visit(this.rangeAt(row), this.dueAt(row))
+      if (!isWanted(search, index, this.#optional?.indexAt(row) ?? 0)) continue
+      const count = this.#words[ROW_WORDS * row + COUNTS]! & COUNT_MASK
+      if (hasWantedPosition(search, this.#words[ROW_WORDS * row + POSITION]!, count))
+        visit(this.rangeAt(row), this.dueAt(row))
     }
   }
 

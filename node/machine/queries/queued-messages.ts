@@ -104,7 +104,7 @@ export function* locateCopies(
     const addCopies = (range: MessageRange, describe: (message: MessageRange) => QueuedCopy) => {
       if (fits(range, filter)) copies.push(...messagesAt(range, positions).map(describe))
     }
-    const search = searchOfEntry(index)
+    const search = searchOfEntry(index, positions)
     queue.backlog.search(search, (range, part, dueMs) => {
       if (part === 'ready' || part === 'blocked') return addCopies(range, part === 'ready' ? readyCopy : blockedCopy)
       // Skip dead letters that are only parked here until they are routed to other queues.

@@ -37,7 +37,7 @@ export function* jobIdViolations({ queues, dedup }: State): Iterable<string> {
 
 function statesOf({ backlog, consumers }: Queue, job: IdHolder): string[] {
   const states: string[] = []
-  backlog.search(searchOfEntry(job.index), ({ index, position, count }, part) => {
+  backlog.search(searchOfEntry(job.index, [job.position]), ({ index, position, count }, part) => {
     if (index !== job.index || job.position < position || job.position >= position + count) return
     states.push(part === 'ready' ? 'waiting' : part === 'blocked' ? part : 'delayed')
   })

@@ -6,7 +6,7 @@
  * and rows whose metadata is otherwise equal share one object, a *template*.
  */
 import { Heap } from '../../base/heap.ts'
-import { type EntrySearch, EntrySummary, isWanted, SUMMARIZED_ROWS_MIN } from '../entry-search.ts'
+import { type EntrySearch, EntrySummary, hasWantedPosition, isWanted, SUMMARIZED_ROWS_MIN } from '../entry-search.ts'
 import { isSameButForTimes, type MessageMetadata, withTimes } from '../message-metadata.ts'
 import { enqueuedAt, levelOf, type MessageRange, numberOf, publishedNumber } from '../order-key.ts'
 import { hashOfText, type KeyQueue, positionsIn } from './key-table.ts'
@@ -185,7 +185,8 @@ export class MessagePool extends PoolRows {
       for (let row = page * PAGE_ROWS, left = rows.sizeOfPage(page); left > 0; row++) {
         if (rows.reference(row) === undefined) continue
         left--
-        if (isWanted(search, rows.number(row, INDEX), rows.number(row, ORDER_INDEX))) visit(row)
+        if (!isWanted(search, rows.number(row, INDEX), rows.number(row, ORDER_INDEX))) continue
+        if (hasWantedPosition(search, rows.integer(row, POSITION) >>> 0, rows.integer(row, COUNT))) visit(row)
       }
     }
   }

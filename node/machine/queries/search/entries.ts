@@ -7,8 +7,8 @@ import type { Consumer, Queue, State } from '../../state/state.ts'
 
 const NEXT_ENTRIES_MAX = 128
 
-export function searchOfEntry(index: number): EntrySearch {
-  return { first: index, last: index, needsOrderKey: false }
+export function searchOfEntry(index: number, positions: readonly number[]): EntrySearch {
+  return { first: index, last: index, needsOrderKey: false, positions }
 }
 
 /**

@@ -30,7 +30,7 @@ export function* findCopies(state: State, wanted: LogPositions): Generator<undef
         copies.push({ queue: name, index, position, attempt: attempts + 1, ...about, ...whereabouts })
       }
     }
-    const search = searchOfEntry(index)
+    const search = searchOfEntry(index, positions)
     for (const queue of state.queues.values()) {
       if (queue.backlog.length === 0) continue
       queue.backlog.search(search, (range, part, dueMs) => addCopies(queue, range, waitingIn(state, part, dueMs)))
