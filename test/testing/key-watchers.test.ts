@@ -3,6 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import type { StreamGap } from '../../client/index.ts'
 import { StreamReads } from '../../node/gateway/reads/stream-reads.ts'
 import { TOMBSTONES_EXTRA } from '../../node/machine/base/constants.ts'
+import { SCAN_ROWS_MAX } from '../../node/machine/queries/streams/rows.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 
@@ -31,6 +32,25 @@ it('A write reaches the watchers of its key and of each of its prefixes, and no 
   await mesh.advance(1)
   const both = ['a.b', '-a.b']
   expect(seen).toEqual([both, both, [], [], both, both, [], []])
+})
+
+it('The watcher of one key gets its value, or learns that it has none, without a search of the other keys', async () => {
+  const { client } = await start()
+  const store = client.store('s')
+  await store.declare()
+  await store.set('last', 'old')
+  await Promise.all(Array.from({ length: SCAN_ROWS_MAX + 1 }, (_, i) => store.set(`k${i}`, i)))
+  await store.set('last', 'new')
+  const reads = vi.spyOn(StreamReads.prototype, 'read')
+  onTestFinished(() => reads.mockRestore())
+  for (const [key, expected] of Object.entries({ k0: [0], last: ['new'], absent: [] })) {
+    const [current, values] = [new AbortController(), [] as unknown[]]
+    reads.mockClear()
+    for await (const { value } of store.watch(key, { signal: current.signal, onCurrent: () => current.abort() }))
+      values.push(value)
+    expect(values).toEqual(expected)
+    expect(reads).toHaveBeenCalledTimes(1)
+  }
 })
 
 it.each([

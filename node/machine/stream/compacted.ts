@@ -145,6 +145,11 @@ export class CompactedMessages {
     return this.getVisible(key) ?? this.#hidden.get(key)
   }
 
+  /** The key's current value or tombstone, unless only Redis can read it. */
+  newestOf(key: string): CompactedRow | undefined {
+    return this.#byKey.get(key)
+  }
+
   getVisible(key: string): CompactedRow | undefined {
     return unlessTombstone(this.#byKey.get(key))
   }

@@ -9,7 +9,7 @@ import { isHidden } from '../../stream/key-directory.ts'
 import type { KeyRow } from '../../stream/key-offsets.ts'
 import type { OffsetList } from '../../stream/offset-list.ts'
 import type { StreamRange } from '../../stream/tail.ts'
-import { planRows, SCAN_ROWS_MAX } from './rows.ts'
+import { planRows, SCAN_ROWS_MAX, type Wanted } from './rows.ts'
 import { identityOf, planRanges, type ReadPlan, rangeAt } from './streams.ts'
 
 const KEYS_MAX = 4_096
@@ -44,14 +44,28 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const needsTombstones = from > 0 && (key === undefined || compacted!.getVisible(key) === undefined)
   if (needsTombstones && compacted!.completeFrom > Math.max(from, snapshotEnd))
     return { offsets, isIncomplete: true, ranges: [] }
-  const wanted = { partition, offset: from, end: Math.max(from, stable) }
-  const { ranges, end } = planRows(partitions[partition]!, wanted, bytesMax, countMax, (row) => {
+  const all = { partition, offset: from, end: Math.max(from, stable) }
+  const wanted =
+    key !== undefined && stream.kind === 'store' ? narrowed(all, compacted!.newestOf(key), snapshotEnd) : all
+  const { ranges, end: reached } = planRows(partitions[partition]!, wanted, bytesMax, countMax, (row) => {
     const isOutdated = row.replacedBy < snapshotEnd || (row.isTombstone && row.offset < snapshotEnd)
     if (isOutdated || (key === undefined ? !row.key.startsWith(prefix) : row.key !== key)) return undefined
     return partitions[partition]!.isAborted(row.offset) ? undefined : row.isTombstone ? 'tombstone' : 'message'
   })
-  const isAtEnd = end === wanted.end && unread.length <= 1
+  const end = reached === wanted.end ? all.end : reached
+  const isAtEnd = end === all.end && unread.length <= 1
   return { offsets: offsets.with(partition, ranges[0]?.offset ?? end), searched: { partition, end, isAtEnd }, ranges }
+}
+
+/** Leaves out the offsets at which the reader of one key can find nothing, given the key's newest row. */
+function narrowed({ partition, offset, end }: Wanted, newest: CompactedRow | undefined, snapshotEnd: number): Wanted {
+  if (newest === undefined || newest.offset < offset) return { partition, offset: end, end }
+  // The key's older rows are outdated, if it was last written before the reader began.
+  return {
+    partition,
+    offset: newest.offset < snapshotEnd ? newest.offset : offset,
+    end: Math.min(end, newest.offset + 1),
+  }
 }
 
 /**
