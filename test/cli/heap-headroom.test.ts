@@ -94,3 +94,24 @@ it.each(process.versions.node.startsWith('24.') ? youngGenerations : [])(
     expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited} ${isLimited}\n`)
   },
 )
+
+it.each([
+  { flags: [], isYoung: true },
+  { flags: ['--allocation-site-pretenuring'], isYoung: false },
+])(
+  'After a batch has survived a collection, new objects are young with $flags: $isYoung',
+  async ({ flags, isYoung }) => {
+    const program = `
+    import { disablePretenuring } from '${source}'
+    disablePretenuring()
+    const make = (i) => ({ i })
+    const batch = []
+    for (let i = 0; i < 500_000; i++) batch.push(make(i))
+    eval('%PrepareFunctionForOptimization(make); make(0); %OptimizeFunctionOnNextCall(make)')
+    console.log(eval('%InYoungGeneration(make(0))'))`
+    const v8 = ['--allow-natives-syntax', '--min-semi-space-size=1', '--max-semi-space-size=1']
+    const args = [...flags, ...v8, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const env = { ...process.env, NO_COLOR: '1' }
+    expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isYoung}\n`)
+  },
+)

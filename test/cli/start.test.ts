@@ -5,7 +5,7 @@ import { open } from 'node:fs/promises'
 import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
-import { TESTED_NODE_MAJORS } from '../../node/cli/process/heap-headroom.ts'
+import { isTestedNode } from '../../node/cli/process/heap-headroom.ts'
 import { get, HTTP_POLL_MS, isReady } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
@@ -54,7 +54,7 @@ it.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)(
   },
 )
 
-const setsHeapFlag = TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))
+const setsHeapFlag = isTestedNode()
 
 it.runIf(setsHeapFlag)('collects its whole heap only a few times while 300 MB of messages pass', async () => {
   const watcher = path.join(directory, 'watcher.cjs')

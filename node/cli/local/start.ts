@@ -101,7 +101,9 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { gatherOptions } = await import('./start-options.ts')
   const nodeOptions = gatherOptions(options, adapters)
   const { Node } = await import('../../server.ts')
-  const { keepBufferHeadroom, keepHeapHeadroom, limitYoungGeneration } = await import('../process/heap-headroom.ts')
+  const { disablePretenuring, keepBufferHeadroom, keepHeapHeadroom, limitYoungGeneration } = await import(
+    '../process/heap-headroom.ts'
+  )
   const { heapLimitBytes } = await import('../../memory/process-heap.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // A stop signal has arrived before the node was started, so there is nothing to close.
@@ -113,6 +115,8 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
       { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
       { adapters, outlivesRemoval: true },
     )
+    // Pretenuring is right for the objects of a checkpoint, so it stays on until that is loaded.
+    disablePretenuring()
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
     collectWhenIdle()

@@ -5,8 +5,8 @@
  * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
  * This file raises that share with V8's flag `--heap-growing-percent`. On Node 24 it also lifts V8's separate limit on
- * new buffers, and keeps the young generation as small as on Node 20. Flags apply to the whole process, so only
- * `meshmq start` sets them, and an embedded node does not.
+ * new buffers, and keeps the young generation as small as on Node 20. And it keeps short-lived objects out of the old
+ * generation. Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
  */
 import { totalmem } from 'node:os'
 import { PerformanceObserver } from 'node:perf_hooks'
@@ -38,11 +38,12 @@ const BUFFERS_CAPACITY_MIB = 8
 /** In a larger heap, each collection of the young generation takes longer, and its size matters less. */
 const SMALL_HEAP_BYTES = 256 * 1024 * 1024
 const SPARE_BYTES_MIN = 1024 * 1024 * 1024
+const PRETENURING_FLAG = 'allocation-site-pretenuring'
 /**
  * The major versions of Node on which changing V8 flags at run time was tested. Node does not guarantee that this
  * works, so other versions keep V8's default garbage collection. ADR 11 says how to test a further version.
  */
-export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
+const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
 
 /**
  * Returns the percentage by which a heap of this size may grow before the next collection. 0 leaves the choice to V8,
@@ -71,8 +72,7 @@ export function hasMemoryToSpare(usedBytes: number, limitBytes: number): boolean
  * nothing on an untested version of Node, or if the operator has passed that flag to Node.
  */
 export function keepHeapHeadroom(): void {
-  if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
-  if (isChosenByOperator('heap-growing-percent')) return
+  if (!isTestedNode() || isChosenByOperator('heap-growing-percent')) return
   const limitBytes = heapLimitBytes()
   let current = 0
   const adapt = () => {
@@ -123,6 +123,19 @@ export function limitYoungGeneration(): void {
   adapt()
   // V8 resizes the young generation in a collection, and may double it twice within a second.
   new PerformanceObserver(adapt).observe({ type: 'gc' })
+}
+
+/**
+ * If a collection finds nearly all objects of one literal alive, V8 allocates the later ones in the old generation.
+ * That happens whenever it falls into a batch of requests. Each request would then need a full collection to be freed,
+ * along with all that it refers to.
+ */
+export function disablePretenuring(): void {
+  if (isTestedNode() && !isChosenByOperator(PRETENURING_FLAG)) setFlagsFromString(`--no-${PRETENURING_FLAG}`)
+}
+
+export function isTestedNode(): boolean {
+  return TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))
 }
 
 function isChosenByOperator(flag: string): boolean {

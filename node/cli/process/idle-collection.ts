@@ -11,7 +11,7 @@ import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 import { loadCollector } from '../../memory/process-heap.ts'
-import { TESTED_NODE_MAJORS } from './heap-headroom.ts'
+import { isTestedNode } from './heap-headroom.ts'
 
 const PERIOD_MS = 10_000
 /** The process counts as idle if its event loop was busy for less than this fraction of the last `PERIOD_MS`. */
@@ -39,7 +39,7 @@ export class IdleCollections {
 }
 
 export function collectWhenIdle(): void {
-  if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
+  if (!isTestedNode()) return
   const collections = new IdleCollections()
   let before = performance.eventLoopUtilization()
   every(backgroundClock, PERIOD_MS, () => {
