@@ -18,6 +18,7 @@ import { type DeferredArguments, ProtocolError, RequestTooLarge } from './codec/
 import { slicesOf } from './codec/slices.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
+import { commandNameOf } from './command-name.ts'
 import { enqueue, QUEUED } from './commands/transactions.ts'
 import { execAbort } from './execution/answers.ts'
 import { Executor } from './execution/executor.ts'
@@ -293,7 +294,7 @@ export class RedisConnection implements Connection {
   }
 
   #onRequest(args: Buffer[], bytes: number, deferred: DeferredArguments | undefined): boolean {
-    const name = args.length === 0 ? '' : word(args[0])
+    const name = commandNameOf(args[0]).upperCase
     if (HTTP_WORDS.has(name)) throw new ProtocolError('this port speaks the protocol of Redis, not HTTP')
     if (this.#large === 'arriving') {
       this.#large = 'waiting'

@@ -5,7 +5,7 @@
 
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
 import { missingPermission } from '../../../wire/model/permissions/refusals.ts'
-import { word } from '../../redis-keyspace/base/arguments.ts'
+import { type Argument, word } from '../../redis-keyspace/base/arguments.ts'
 import { latin1Of } from '../../redis-keyspace/base/bytes.ts'
 import { channelOf, nameOfKey } from '../../redis-keyspace/base/names.ts'
 import { keysOf as residentKeysOf } from '../../redis-keyspace/table.ts'
@@ -54,7 +54,13 @@ function needsOf(name: string, { command }: Request, position: number): readonly
   )
 }
 
-export function keysOf({ command, args }: Request): readonly Buffer[] {
+export function keysOf<Arg extends Argument>({
+  command,
+  args,
+}: {
+  command: Request['command']
+  args: readonly Arg[]
+}): Arg[] {
   const { keys, flags } = command!
   if (keys !== undefined) return args.slice(keys[0], (keys[1] < 0 ? args.length + keys[1] : keys[1]) + 1)
   if (!flags?.includes('movablekeys')) return []

@@ -46,9 +46,9 @@ export function nameOfKey(key: string, database: number, bytesMax = RESIDENT_NAM
   return database > 0 ? `db${database}.${key}` : key
 }
 
-export function validNameOf(key: Buffer, database: number): string | undefined {
+export function validNameOf(key: Uint8Array | string, database: number): string | undefined {
   try {
-    return nameOfKey(latin1Of(key), database)
+    return nameOfKey(typeof key === 'string' ? key : latin1Of(key), database)
   } catch {
     return undefined
   }

@@ -120,12 +120,15 @@ export class Planner implements Plan {
     while (this.#hasCapacityFor(this.#requests[this.#next])) {
       const first = this.#next
       const request = this.#requests[first]!
-      const { flags, isPop } = request.command as PlannedCommand
+      const { flags, isPop, resident } = request.command as PlannedCommand
       const isLast = request.shared === undefined && flags?.includes('blocking')
-      const isResident = request.shared !== undefined || (!this.isShared && this.router.isResident(request, false))
+      // A read needs its arguments as strings anyway, whereas those of a write go to the log as bytes.
+      const read = resident?.writes === false ? rawCommandOf(this.connection, request.args) : undefined
+      const isResident =
+        request.shared !== undefined || (!this.isShared && this.router.isResident(request, false, read?.args))
       if (isResident && !isLast) {
         this.hasPops ||= isPop === true
-        this.#addResident(request)
+        this.#addResident(request, read)
         continue
       }
       try {
@@ -175,9 +178,9 @@ export class Planner implements Plan {
     return this.#next === 0 || (isSmall && this.#messages + request.args.length <= limits.frameMessagesMax)
   }
 
-  #addResident({ command, args, bytes, shared }: Request): void {
+  #addResident({ command, args, bytes, shared }: Request, read: RawCommand | undefined): void {
     const writes = this.isShared || (shared ?? command!.resident!).writes
-    const commands = shared?.commands ?? [rawCommandOf(this.connection, args)]
+    const commands = shared?.commands ?? [read ?? rawCommandOf(this.connection, args)]
     this.steps.push(new ResidentStep(commands, writes, this.#carried, shared))
     this.hasRawWrites ||= writes
     this.#bytes += bytes

@@ -5,12 +5,13 @@
  */
 
 import { isResidentForm, type KeyForm, type RawCommand } from '../../../../wire/redis/operations.ts'
-import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
+import { type Args, type Argument, word } from '../../../redis-keyspace/base/arguments.ts'
 import { latin1Of } from '../../../redis-keyspace/base/bytes.ts'
 import { isLongName, nameOfKey, validNameOf } from '../../../redis-keyspace/base/names.ts'
 import type { KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
 import { firstVersionOf } from '../../../redis-keyspace/table.ts'
 import type { Connection, PlannedCommand, Request } from '../command.ts'
+import { commandNameOf } from '../command-name.ts'
 import { keysOf, MOVES } from '../permissions.ts'
 import { partsOf } from '../request-parts.ts'
 
@@ -39,7 +40,7 @@ class ClientCommand implements RawCommand {
   }
 
   get args(): readonly string[] {
-    this.#args ??= this.bytes.map(latin1Of)
+    this.#args ??= this.bytes.map((arg, i) => (i === 0 ? commandNameOf(arg).spelling : latin1Of(arg)))
     return this.#args
   }
 }
@@ -100,13 +101,14 @@ export class Router {
     }
   }
 
-  isResident(request: Request, isTransaction: boolean): boolean {
+  /** `args` may be the request's arguments as strings. The state machine then finds their hashes computed. */
+  isResident(request: Request, isTransaction: boolean, args: readonly Argument[] = request.args): boolean {
     const { resident, isResidentOnly, valueAt } = request.command as PlannedCommand
     if (resident === undefined || this.#connection.services.host.publicFacts.version < firstVersionOf(resident))
       return false
     if (isResidentOnly || 'run' in request.command!) return true
     const { family, writes } = resident
-    let names = keysOf(request).map(this.#nameOf)
+    let names = keysOf({ command: request.command, args }).map(this.#nameOf)
     // If a key is too long, pass the command to the state machine, which replies with the error.
     for (const name of names) if (name === '' || this.#forced.has(name) || isLongName(name)) return true
     if (family !== undefined) {
@@ -127,7 +129,7 @@ export class Router {
     return false
   }
 
-  readonly #nameOf = (key: Buffer): string => validNameOf(key, this.#connection.database) ?? ''
+  readonly #nameOf = (key: Argument): string => validNameOf(key, this.#connection.database) ?? ''
 
   isResidentAs(name: string, family: 'list' | 'stream'): boolean {
     return this.#forced.has(name) || isResidentForm(this.#formOf(name), family)

@@ -66,6 +66,8 @@ export class Drafts {
   grossBytes = 0
   /** Whether deleting one of the keys could uncover a queue, stream or emptied list with the same name. */
   shadowsKey = false
+  /** False for a batch of reads, which changes no draft, and rarely uses a key twice. */
+  keepsDrafts = true
   /** The keys that the running transaction has written, with their prior size and length, to detect growth and pops. */
   readonly #written: { draft: Draft; bytes: number; length: number }[] = []
   readonly #unmeasured: Draft[] = []
@@ -117,8 +119,10 @@ export class Drafts {
     if (this.#excluded?.has(name)) throw new Interruption({ resident: name })
     const draft = this.#load(name)
     if (!keepsMissing && draft.value === undefined && draft.logged === undefined) return draft
-    this.byName.set(name, draft)
-    this.#unmeasured.push(draft)
+    if (this.keepsDrafts) {
+      this.byName.set(name, draft)
+      this.#unmeasured.push(draft)
+    }
     const { value, expiresMs } = draft
     // Expired values already load as missing. For an expired queue or stream, the adapter must await its deletion.
     if (this.#isDue(expiresMs, this.#state.timeMs)) throw new Interruption({ frozen: name })

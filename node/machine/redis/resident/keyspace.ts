@@ -156,6 +156,7 @@ export class TransactionKeyspace implements Keyspace {
   /** Prepares for several transactions (batch.ts). */
   beginBatch(): void {
     this.#isBatch = true
+    this.drafts.keepsDrafts = !this.#isReplica
   }
 
   /** Runs a client's command. Throws `Abort` or `Interruption` if the transaction must be undone. */
