@@ -115,8 +115,8 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
       { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
       { adapters, outlivesRemoval: true },
     )
-    // Pretenuring is right for the objects of a checkpoint, so it stays on until that is loaded.
-    disablePretenuring()
+    // Pretenuring suits the objects of a checkpoint or a backlog, so only a running node with a Redis port does without.
+    if ((nodeOptions as { redis?: unknown }).redis) disablePretenuring()
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
     collectWhenIdle()
