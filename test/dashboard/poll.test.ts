@@ -48,14 +48,14 @@ it('An unanswered request is repeated soon, unless the node answers others', asy
 it('An outage keeps its time, and its end refreshes everything', async () => {
   let isDown = false
   const load = async () => isDown && Promise.reject(timeout)
-  const [, rare] = [poll(1_000, load), poll(60_000, load), poll(7_000, load)]
+  const [, rare] = [poll(1_000, load), poll(60_000, load), poll(7_200, load)]
   await vi.advanceTimersByTimeAsync(4_100)
   isDown = true
-  await vi.advanceTimersByTimeAsync(5_000)
+  await vi.advanceTimersByTimeAsync(3_200)
   expect(pageStaleness()?.since).toEqual(new Date(4_000))
   isDown = false
   await vi.advanceTimersByTimeAsync(500)
-  expect([pageStaleness(), rare.starts[1]]).toEqual([undefined, 9_500])
+  expect([pageStaleness(), rare.starts[1]]).toEqual([undefined, 7_500])
 })
 
 it('A long read is repeated until it ends, and the page is current from its first report on', async () => {
