@@ -2,7 +2,7 @@
  * The URL fragment holds the open page, and the search and sort order of its list. So the browser's history works, and
  * a URL can be shared.
  */
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 
 export interface Route {
   /** The name of the page, such as `queues`. Empty for the first page. */
@@ -31,7 +31,7 @@ export function changeParams({ page, name, params }: Route, changes: Params): vo
 
 export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash)
-  useEffect(() => {
+  useLayoutEffect(() => {
     const follow = () => setHash(location.hash)
     addEventListener('hashchange', follow)
     return () => removeEventListener('hashchange', follow)

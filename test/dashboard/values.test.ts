@@ -53,7 +53,7 @@ it("Kafka's records keep their timestamps, keys and headers, and a search runs a
   await row.locator('summary').click()
   await sees(row, '2017-07-14 02:40:00.000')
   expect(await row.locator('dl').last().locator('dd').allInnerTexts()).toEqual(['first', 'second'])
-  await visit(page, 'streams/clicks?key=4711')
+  await visit(page, 'streams/clicks?tab=search&key=4711')
   await sees(page, 'Found 1 in 2 messages.')
   await send(Buffer.of(0, 0, 18, 103))
   await page.getByRole('button', { name: 'Search' }).click()
@@ -176,6 +176,8 @@ it("A jump to a time uses Kafka's timestamps, in each partition", async () => {
   await send([1, 2].map((minute) => record(1, minute)))
   await visit(page, 'streams/backfill?time=2020-01-01T01:41:00Z')
   await sees(page, 'Kafka: 2020-01-01 01:41:00.000')
+  const time = page.getByText('Kafka: 2020-01-01 01:41:00.000')
+  expect(await time.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth)).toBe(0)
   expect(await page.locator('summary code').allInnerTexts()).toEqual(['0 at 5', '0 at 102', '0 at 101'])
   await visit(page, 'streams/backfill?partition=1&time=2020-01-01T00:02:00Z')
   await sees(page, '1 at 2')
@@ -306,4 +308,19 @@ it('Stalled Kafka groups are sorted by their highest possible lag, and an unknow
   await visit(page, '?stalledMs=0')
   await sees(page, '2 messages behind')
   expect(await page.locator('.problems li').first().innerText()).toContain('At least 1 message behind')
+})
+
+it('A page follows an address that changes while it starts', async () => {
+  const { page } = await start()
+  await page.addInitScript(() => {
+    const observer = new MutationObserver(() => {
+      if (document.querySelector('.layout') === null) return
+      observer.disconnect()
+      history.replaceState(null, '', '#/limits')
+      dispatchEvent(new Event('hashchange'))
+    })
+    observer.observe(document, { childList: true, subtree: true })
+  })
+  await page.reload()
+  await page.getByRole('heading', { name: 'Limits' }).waitFor()
 })
