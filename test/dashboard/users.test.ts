@@ -115,7 +115,7 @@ it('The page forgets passwords when the node has answered, and when two of them 
   }
   await dialog.getByLabel('Name').fill('max')
   await attempt(FIRST, SECOND, 'The two passwords differ.')
-  await attempt(SECOND, SECOND, 'There is a user max already.')
+  await attempt(SECOND, SECOND, 'Nothing has changed: the user max exists already')
 })
 
 it('The first user of an open cluster is made with the keyboard, gets a token, and stays an admin', async () => {
