@@ -12,6 +12,7 @@ import { readBuild } from './build.ts'
 import { cellsRows } from './cells.ts'
 import { compactionRows } from './compaction.ts'
 import { compareBrokers } from './comparison/compare.ts'
+import { featureRows } from './features/workload.ts'
 import { largeScriptsWorkload } from './frameworks/large-scripts.ts'
 import { startRows } from './frameworks/start.ts'
 import { frameworksWorkload } from './frameworks/workload.ts'
@@ -118,6 +119,7 @@ async function* partitionRows(options: BenchOptions, stopped: AbortSignal): Asyn
 
 async function* measureRows(name: WorkloadName, options: BenchOptions, stopped: AbortSignal): AsyncGenerator<Row> {
   if (name === 'services') yield* tryRows(name, () => servicesRows(options, stopped), stopped)
+  else if (name === 'features') yield* tryRows(name, () => featureRows(options, stopped), stopped)
   else if (isProtocol(name))
     yield* tryRows(name, () => measureInRounds(protocolWorkloads[name](options), options, stopped), stopped)
   else if (name === 'partitions') yield* tryRows(name, () => partitionRows(options, stopped), stopped)

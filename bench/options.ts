@@ -1,7 +1,7 @@
 /** The benchmark's command line. */
 import { parseArgs } from 'node:util'
-import { type FeatureName, featureNames } from './features.ts'
-import { integer, split } from './option-values.ts'
+import { decimal, integer, split } from './option-values.ts'
+import { type FeatureName, featureNames } from './publish-features.ts'
 
 /** The short alias of each workload. */
 const aliases = {
@@ -35,6 +35,7 @@ const aliases = {
   'large-scripts': 'W29',
   start: 'W30',
   services: 'W31',
+  features: 'W32',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -64,6 +65,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'large-scripts',
   'start',
   'services',
+  'features',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -93,6 +95,7 @@ const protocolPeers = {
   frameworks: ['redis', 'redis-everysec'],
   'large-scripts': ['redis', 'redis-everysec'],
   services: ['nats'],
+  features: ['nats', 'rabbitmq', 'redis', 'kafka', 'elasticmq'],
 } as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
@@ -156,7 +159,7 @@ export interface BenchOptions {
   readonly features: readonly FeatureName[]
   /** Brokers that run the same workloads, interleaved with meshmq. */
   readonly peers: readonly ContenderName[]
-  /** `kafka`, `sqs` and `redis`: only the loads run whose names, without commas, contain one of these texts. Empty: all. */
+  /** Workloads in rounds: only the loads run whose names, without commas, contain one of these texts. Empty: all. */
   readonly only: readonly string[]
   /** The built checkout whose nodes and SDK are measured. Undefined: this one. */
   readonly build?: string | undefined
@@ -174,6 +177,8 @@ export interface BenchOptions {
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
   readonly directory: string
+  /** The number of nodes of each broker. Only `features` runs on one. */
+  readonly nodes: number
   /** First of ten ports: three for each node of meshmq. Each peer that runs at the same time has ten more. */
   readonly port: number
   /** The node that publisher and consumer are connected to. */
@@ -218,7 +223,7 @@ Options:
   --size=128,1024   body sizes in bytes
   --reps=3          runs of each row
   --warm-up=2       seconds before the measured part of a run
-  --secs=6          seconds of the measured part
+  --secs=6          seconds of the measured part (features: 0.1, after a warm-up of 0.4)
   --window=1000     the most publishes in flight
   --window-mib=32   the most bytes in flight, which lowers --window for large messages
   --prefetch=2000   of consumers, up to twice the bytes of --window-mib
@@ -250,7 +255,8 @@ Single workloads:
   --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks, large-scripts: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
-  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs
+  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs; features: the largest input
+  --nodes=3         features: or 1, for meshmq and its peers
   --load=25,50,75   under-load, soak: percent of the peak throughput
   --rate=50000      under-load, soak: messages a second, in place of --load; mixed-sizes (default: 1000)
   --minutes=60      under-load (each row), soak, retries: duration
@@ -265,8 +271,9 @@ Single workloads:
 const definitions = {
   size: { type: 'string', default: '128,1024' },
   reps: { type: 'string', default: '3' },
-  'warm-up': { type: 'string', default: '2' },
-  secs: { type: 'string', default: '6' },
+  'warm-up': { type: 'string' },
+  secs: { type: 'string' },
+  nodes: { type: 'string', default: '3' },
   messages: { type: 'string' },
   window: { type: 'string', default: '1000' },
   'window-mib': { type: 'string', default: '32' },
@@ -338,12 +345,19 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   // name.
   if (compares && features.some((name) => name !== 'plain'))
     throw new Error('--with is for the SDK of meshmq: leave out --peers, --amqp and --redis')
+  const isFeatures = workloads.every((name) => name === 'features')
+  if (values.nodes !== '3' && !(values.nodes === '1' && isFeatures))
+    throw new Error('--nodes must be 3, or 1 if the only workload is features')
   return {
     workloads,
+    nodes: Number(values.nodes),
     sizes: nonEmptyList('size', values.size).map((text) => integer('size', text)),
     reps: integer('reps', values.reps),
-    warmUpSeconds: integer('warm-up', values['warm-up'], 0),
-    seconds: integer('secs', values.secs),
+    // The workload `features` has so many rows that each gets only a fraction of a second.
+    warmUpSeconds: isFeatures
+      ? decimal('warm-up', values['warm-up'] ?? '0.4')
+      : integer('warm-up', values['warm-up'] ?? '2', 0),
+    seconds: isFeatures ? decimal('secs', values.secs ?? '0.1') : integer('secs', values.secs ?? '6'),
     messages: values.messages === undefined ? undefined : integer('messages', values.messages),
     window: integer('window', values.window),
     windowBytes: integer('window-mib', values['window-mib']) * 2 ** 20,

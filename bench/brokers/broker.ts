@@ -41,3 +41,8 @@ export async function whenReady(broker: Broker & { ready(): Promise<void> }): Pr
     throw error
   }
 }
+
+/** 0, 1 and so on, for each node of a broker. */
+export function nodeNumbers({ nodes }: { readonly nodes: number }): number[] {
+  return Array.from({ length: nodes }, (_, i) => i)
+}

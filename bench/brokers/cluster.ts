@@ -6,7 +6,7 @@ import path from 'node:path'
 import type { NodeStatus } from '../../node/admin/index.ts'
 import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
 import { readBuild } from '../build.ts'
-import type { BenchOptions, ProtocolName } from '../options.ts'
+import type { BenchOptions } from '../options.ts'
 import { sleep } from '../stats/figures.ts'
 
 const READY_TIMEOUT_MS = 60_000
@@ -16,7 +16,7 @@ const RESPONSE_TIMEOUT_MS = 10_000
 /** The options that a cluster and its client processes need. */
 export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> & {
   /** The nodes also listen for this protocol. Default: none. */
-  readonly protocol?: Exclude<ProtocolName, 'jobs' | 'frameworks' | 'large-scripts'>
+  readonly protocol?: 'kafka' | 'sqs' | 'redis'
   /** Further flags of `meshmq start`. */
   readonly flags?: readonly string[]
 }

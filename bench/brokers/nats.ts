@@ -1,14 +1,12 @@
-/** Three nodes of an installed NATS server. A queue is a durable consumer of a JetStream stream with three replicas. */
+/** The nodes of an installed NATS server. A queue is a durable consumer of a JetStream stream with a replica on each. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { type JetStreamManager, jetstreamManager, RetentionPolicy, StorageType } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
 import { natsName } from '../clients/nats.ts'
 import type { BenchOptions } from '../options.ts'
-import { type Broker, topicOf, whenReady } from './broker.ts'
+import { type Broker, nodeNumbers, topicOf, whenReady } from './broker.ts'
 import { ServerProcess } from './server-process.ts'
-
-const NODES = [0, 1, 2]
 
 /** By the value of `sync_interval`. The first is the server's default. */
 const meanings = {
@@ -23,8 +21,10 @@ export async function startNats(options: BenchOptions, program: string, sync: Sy
   rmSync(directory, { recursive: true, force: true })
   mkdirSync(directory, { recursive: true })
   const address = (i: number) => `127.0.0.1:${options.port + i}`
-  const routes = NODES.map((i) => `nats://${address(NODES.length + i)}`).join(', ')
-  const nodes = NODES.map((i) => {
+  const numbers = nodeNumbers(options)
+  const routes = numbers.map((i) => `nats://${address(options.nodes + i)}`).join(', ')
+  const nodes = numbers.map((i) => {
+    const cluster = `cluster { name: bench, listen: ${address(options.nodes + i)}, routes: [${routes}] }`
     const file = path.join(directory, `n${i}`)
     writeFileSync(
       `${file}.conf`,
@@ -33,7 +33,7 @@ listen: ${address(i)}
 max_payload: 17MB
 max_pending: 512MB
 jetstream { store_dir: "${file}", sync_interval: "${sync}" }
-cluster { name: bench, listen: ${address(NODES.length + i)}, routes: [${routes}] }
+${options.nodes > 1 ? cluster : ''}
 `,
     )
     return new ServerProcess(`NATS node ${i + 1}`, [program, '-c', `${file}.conf`], `${file}.log`)
@@ -55,7 +55,7 @@ class NatsBroker implements Broker {
     this.#options = options
     this.directory = directory
     this.#nodes = nodes
-    this.urls = NODES.map((i) => `nats://127.0.0.1:${options.port + i}`)
+    this.urls = nodes.map((_, i) => `nats://127.0.0.1:${options.port + i}`)
   }
 
   get version(): string {
@@ -84,9 +84,9 @@ class NatsBroker implements Broker {
 
   async clientUrl(topic: string): Promise<string> {
     const { cluster } = await this.#manager!.streams.info(natsName(topic))
-    const leader = NODES.find((i) => cluster?.leader === `n${i}`)
+    const leader = nodeNumbers(this.#options).find((i) => cluster?.leader === `n${i}`)
     if (leader === undefined) throw new Error('the stream has no leader')
-    return this.urls[this.#options.on === 'leader' ? leader : (leader + 1) % NODES.length]!
+    return this.urls[this.#options.on === 'leader' ? leader : (leader + 1) % this.urls.length]!
   }
 
   async messagesIn(queue: string): Promise<number> {
@@ -113,7 +113,7 @@ class NatsBroker implements Broker {
       name: natsName(topic),
       subjects: [topic],
       storage: StorageType.File,
-      num_replicas: NODES.length,
+      num_replicas: this.urls.length,
       retention: RetentionPolicy.Limits,
     })
   }

@@ -1,4 +1,4 @@
-/** Three nodes of an installed RabbitMQ. */
+/** The nodes of an installed RabbitMQ. */
 import { execFile } from 'node:child_process'
 import { mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -6,10 +6,8 @@ import { promisify } from 'node:util'
 import { connect } from 'amqplib'
 import type { BenchOptions } from '../options.ts'
 import { AmqpBroker } from './amqp.ts'
-import { type Broker, whenReady } from './broker.ts'
+import { type Broker, nodeNumbers, whenReady } from './broker.ts'
 import { ServerProcess } from './server-process.ts'
-
-const NODES = [0, 1, 2]
 
 export function startRabbitmq(options: BenchOptions, program: string): Promise<Broker> {
   return whenReady(new RabbitmqBroker(options, program))
@@ -31,7 +29,7 @@ class RabbitmqBroker extends AmqpBroker {
     this.#program = program
     this.#port = options.port
     this.directory = path.join(options.directory, 'rabbitmq')
-    this.urls = NODES.map((i) => `amqp://guest:guest@127.0.0.1:${options.port + i}`)
+    this.urls = nodeNumbers(options).map((i) => `amqp://guest:guest@127.0.0.1:${options.port + i}`)
   }
 
   get pids(): number[] {
@@ -78,10 +76,10 @@ class RabbitmqBroker extends AmqpBroker {
     mkdirSync(this.directory, { recursive: true })
     writeFileSync(path.join(this.directory, '.erlang.cookie'), 'MESHMQBENCH', { mode: 0o400 })
     writeFileSync(path.join(this.directory, 'plugins'), '[].\n')
-    for (const i of NODES) {
+    for (const i of this.urls.keys()) {
       // A node waits until at least two of those on its list run. So each one lists itself and those that start before
       // it.
-      const members = NODES.slice(0, i + 1).map(
+      const members = nodeNumbers({ nodes: i + 1 }).map(
         (k) => `cluster_formation.classic_config.nodes.${k + 1} = ${nodeName(k)}`,
       )
       const settings = [

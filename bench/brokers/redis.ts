@@ -1,12 +1,10 @@
-/** An installed Redis: a master with two replicas. */
+/** An installed Redis: a master, with the other nodes as its replicas. */
 import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import type { BenchOptions } from '../options.ts'
-import { type Broker, whenReady } from './broker.ts'
+import { type Broker, nodeNumbers, whenReady } from './broker.ts'
 import { RedisProtocolBroker } from './redis-protocol.ts'
 import { ServerProcess } from './server-process.ts'
-
-const NODES = [0, 1, 2]
 
 const meanings = {
   always: 'the master has synced the message, and two replicas have received it',
@@ -17,7 +15,7 @@ type Sync = keyof typeof meanings
 export async function startRedis(options: BenchOptions, program: string, sync: Sync): Promise<Broker> {
   const directory = path.join(options.directory, 'redis')
   rmSync(directory, { recursive: true, force: true })
-  const nodes = NODES.map((i) => {
+  const nodes = nodeNumbers(options).map((i) => {
     const data = path.join(directory, `n${i}`)
     mkdirSync(data, { recursive: true })
     const settings: Record<string, string> = {
@@ -51,7 +49,7 @@ class RedisBroker extends RedisProtocolBroker {
     this.confirms = confirms
     this.directory = directory
     this.#nodes = nodes
-    this.urls = NODES.map((i) => `redis://127.0.0.1:${options.port + i}`)
+    this.urls = nodes.map((_, i) => `redis://127.0.0.1:${options.port + i}`)
   }
 
   get pids(): number[] {
@@ -63,7 +61,7 @@ class RedisBroker extends RedisProtocolBroker {
     await master!.ready(() => this.client.ping())
     await master!.ready(async () => {
       const replication = await this.client.info('replication')
-      if (replication.match(/state=online/g)?.length !== NODES.length - 1) throw new Error(replication)
+      if ((replication.match(/state=online/g) ?? []).length !== this.urls.length - 1) throw new Error(replication)
     })
     this.version = /redis_version:(\S+)/.exec(await this.client.info('server'))?.[1] ?? ''
   }

@@ -1,16 +1,18 @@
 /** Uses meshmq through the built SDK. */
 
 import { pathToFileURL } from 'node:url'
-import type { Client, connect, Stream } from '../../client/index.ts'
+import type { Client, Stream } from '../../client/index.ts'
 import { BUILD_VARIABLE, readBuild } from '../build.ts'
 import type { BrokerClient, OnReplayed, Source, StreamSource } from './client.ts'
+
+type Sdk = typeof import('../../client/index.ts')
 
 /**
  * Loads the built SDK. The sources under tsx would be slower, since tsx adds code to every closure to keep its name.
  */
-export async function loadSdk(build = process.env[BUILD_VARIABLE]): Promise<{ connect: typeof connect }> {
+export async function loadSdk(build = process.env[BUILD_VARIABLE]): Promise<Sdk> {
   const built = pathToFileURL(readBuild(build).sdk)
-  return (await import(built.href)) as { connect: typeof connect }
+  return (await import(built.href)) as Sdk
 }
 
 export async function openMeshmq(url: string): Promise<BrokerClient> {

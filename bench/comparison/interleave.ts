@@ -5,7 +5,7 @@
  */
 
 import type { BenchOptions } from '../options.ts'
-import { median } from '../stats/figures.ts'
+import { mediansOf } from '../stats/figures.ts'
 import { SLICE_SECONDS } from '../workloads/slices.ts'
 import type { Figures, Slices, Workload } from '../workloads/workload.ts'
 import { addRun, type Entry } from './contender.ts'
@@ -59,8 +59,4 @@ async function runSlices(
       }
     }
   }
-}
-
-function mediansOf(slices: readonly Figures[]): Figures {
-  return Object.fromEntries(Object.keys(slices[0]!).map((name) => [name, median(slices.map((slice) => slice[name]!))]))
 }

@@ -2,9 +2,8 @@
 import type { Queue } from 'bullmq'
 import type { BenchOptions } from '../options.ts'
 import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
-import type { Server } from '../protocols/servers.ts'
+import { type Server, startPeer } from '../protocols/servers.ts'
 import { RedisConnection } from '../redis/connection.ts'
-import { startPeer } from '../redis/workload.ts'
 import { sleep } from '../stats/figures.ts'
 
 const JOBS_PER_FILL = 1_000

@@ -2,7 +2,7 @@
 import { jobLoads } from '../jobs/workload.ts'
 import type { BenchOptions } from '../options.ts'
 import type { Load, ProtocolWorkload } from '../protocols/rounds.ts'
-import { startPeer } from '../redis/workload.ts'
+import { startPeer } from '../protocols/servers.ts'
 import { runCeleryRound } from './celery.ts'
 
 export function frameworksWorkload(options: BenchOptions): ProtocolWorkload {

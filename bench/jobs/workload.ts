@@ -2,8 +2,7 @@
 import { once } from 'node:events'
 import type { BenchOptions } from '../options.ts'
 import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
-import type { Server } from '../protocols/servers.ts'
-import { startPeer } from '../redis/workload.ts'
+import { type Server, startPeer } from '../protocols/servers.ts'
 import { type JobBody, type JobQueue, type JobQueueOptions, sum } from './job-queue.ts'
 
 /** The number of jobs that one call adds. */

@@ -1,14 +1,12 @@
 /** `kafka`: Kafka's own tools against meshmq and against Kafka. */
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import type kafkajs from 'kafkajs'
 import type { BenchOptions } from '../options.ts'
 import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
 import type { Server } from '../protocols/servers.ts'
-import { sleep } from '../stats/figures.ts'
 import { limited, MIB } from '../workloads/byte-limits.ts'
 import { jsonRecord } from './json-records.ts'
-import { startKafka, withAdmin } from './peer.ts'
+import { leadersOf, startKafka, withAdmin } from './peer.ts'
 import { KafkaTools, type Records } from './tools.ts'
 
 const RECORDS = 1_000_000
@@ -18,8 +16,6 @@ const LARGE_BATCHES = ['batch.size=262144', 'linger.ms=10']
 const CODECS = ['lz4', 'zstd']
 /** The producer draws its records from this many bytes of JSON, so that few of them repeat within a batch. */
 const JSON_BYTES = 32 * MIB
-const LEADER_ATTEMPTS = 100
-const LEADER_POLL_MS = 100
 
 /** What a round does with its new topic. */
 interface TopicLoad extends Pick<Records, 'count' | 'size'> {
@@ -73,7 +69,7 @@ export function kafkaWorkload(options: BenchOptions): ProtocolWorkload {
   })
   return {
     protocol: 'kafka',
-    startPeer: (_, { port, directory }) => startKafka(port, path.join(directory, 'kafka'), tools),
+    startPeer: (_, own) => startKafka(own, tools),
     loads: loads.map(onNewTopic),
   }
 }
@@ -94,20 +90,5 @@ function onNewTopic({ name, size, count, partitions, configs = {}, run }: TopicL
       await withAdmin(address, (admin) => admin.deleteTopics({ topics: [topic] }))
       return phases
     },
-  }
-}
-
-/**
- * Resolves when the leader of each partition answers. Kafka confirms a new topic before that, and a producer that starts
- * earlier can stall until its delivery timeout.
- */
-async function leadersOf(admin: kafkajs.Admin, topic: string): Promise<unknown> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await admin.fetchTopicOffsets(topic)
-    } catch (error) {
-      if (attempt === LEADER_ATTEMPTS) throw error
-    }
-    await sleep(LEADER_POLL_MS)
   }
 }

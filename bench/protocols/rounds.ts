@@ -1,8 +1,8 @@
 /** Measures a load on several servers, which take turns round by round. So a slow period affects all of them equally. */
-import type { BenchOptions, ProtocolName } from '../options.ts'
+import { type BenchOptions, canRun } from '../options.ts'
 import { cpuFigures, meterCpu, type NodeCpu, totalResidentBytes, withPeakBytes } from '../stats/system.ts'
 import type { Figures, Row } from '../workloads/workload.ts'
-import { type Server, type StartPeer, startServers } from './servers.ts'
+import { type Server, type ServerKind, type StartPeer, startServers } from './servers.ts'
 
 /** What a client has done in one phase of a round. */
 export interface Work {
@@ -30,7 +30,7 @@ export interface Load {
 }
 
 export interface ProtocolWorkload {
-  readonly protocol: Exclude<ProtocolName, 'services'>
+  readonly protocol: ServerKind
   readonly startPeer: StartPeer
   readonly loads: readonly Load[]
 }
@@ -55,7 +55,8 @@ export async function* measureInRounds(
   const chosen = chooseLoads(loads, options)
   const servers = new Map<string, Server>()
   try {
-    await startServers(protocol, options, startPeer, servers)
+    const peers = options.peers.filter((peer) => canRun(peer, protocol))
+    await startServers(protocol, { ...options, peers }, startPeer, servers)
     const rounds = new Rounds([...servers.values()], stopped)
     for (const load of chosen) {
       const runs: Map<string, Figures[]>[] = []
@@ -94,7 +95,7 @@ export function chooseLoads<T extends { readonly name: string }>(
   return chosen
 }
 
-class Rounds {
+export class Rounds {
   readonly #servers: readonly Server[]
   readonly #stopped: AbortSignal
   #count = 0

@@ -1,8 +1,11 @@
 /** The servers of a workload that uses another broker's protocol. All of them stay up for the whole workload. */
 import { rmSync } from 'node:fs'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
-import { optionsApart } from '../brokers/programs.ts'
-import { type BenchOptions, buildOf, type ContenderName, canRun, type ProtocolName } from '../options.ts'
+import { findPeer, optionsApart } from '../brokers/programs.ts'
+import { type BenchOptions, buildOf, type ContenderName, type PeerName, type ProtocolName } from '../options.ts'
+
+/** The workload whose ports meshmq opens. `jobs` uses the main port. */
+export type ServerKind = Exclude<ProtocolName, 'services' | 'features'>
 
 export interface Server {
   /** The host and port of each node that accepts writes. The first one is for clients that use a single node. */
@@ -16,40 +19,67 @@ export interface Server {
   logEntries?(): Promise<number>
   /** The size of a topic's records on one node. */
   storedBytes?(topic: string): Promise<number>
+  /** The checkout of meshmq, unless it is this one. */
+  readonly build?: string | undefined
+  /** Kills all nodes, and starts them again. Absent for other brokers. */
+  restart?(): Promise<void>
   stop(): Promise<void>
 }
 
 /** Starts a peer that is not a build of meshmq. */
 export type StartPeer = (name: ContenderName, options: BenchOptions) => Promise<Server>
 
-/** Starts meshmq and then each peer, and adds them to `servers` by name. The caller stops them, also after a failure. */
+/** Starts NATS, RabbitMQ or Redis. */
+export async function startPeer(name: ContenderName, options: BenchOptions): Promise<Server> {
+  const start = findPeer(name as PeerName, options)
+  if (start === undefined) throw new Error(`${name} is not installed: name its directory with --programs`)
+  const startedMs = performance.now()
+  const broker = await start()
+  return {
+    // The replicas of Redis accept no writes.
+    addresses: [new URL(broker.urls[0]!).host],
+    pids: broker.pids,
+    startMs: performance.now() - startedMs,
+    stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),
+  }
+}
+
+/** Starts meshmq and then each of `options.peers`, and adds them to `servers` by name. The caller stops them, also after a failure. */
 export async function startServers(
-  protocol: Exclude<ProtocolName, 'services'>,
+  protocol: ServerKind,
   options: BenchOptions,
   startPeer: StartPeer,
   servers: Map<string, Server>,
 ): Promise<void> {
   servers.set('meshmq', await startMeshmq(protocol, options))
-  for (const name of options.peers.filter((peer) => canRun(peer, protocol))) {
+  for (const name of options.peers) {
     const build = buildOf(name)
     const own = optionsApart(options, servers.size)
     servers.set(name, await (build === undefined ? startPeer(name, own) : startMeshmq(protocol, { ...own, build })))
   }
 }
 
-async function startMeshmq(workload: Exclude<ProtocolName, 'services'>, options: BenchOptions): Promise<Server> {
+async function startMeshmq(workload: ServerKind, options: BenchOptions): Promise<Server> {
   const protocol = workload === 'frameworks' || workload === 'large-scripts' ? 'redis' : workload
   const startedMs = performance.now()
-  const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol })
+  const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol }, options.nodes)
   const startMs = performance.now() - startedMs
-  const { cluster, client, pids } = broker
+  const { cluster, client } = broker
   const first = cluster.urls.indexOf(await cluster.clientUrl())
   const addresses = protocol === 'jobs' ? cluster.urls.map((url) => new URL(url).host) : cluster.protocolServers
   return {
     addresses: [...addresses.slice(first), ...addresses.slice(0, first)],
     amqpUrl: cluster.amqpUrls[first]!,
-    pids,
+    get pids() {
+      return cluster.pids
+    },
     startMs,
+    build: options.build,
+    async restart() {
+      await Promise.all(cluster.urls.map((_, i) => cluster.kill(i)))
+      for (const i of cluster.urls.keys()) cluster.startNode(i)
+      await cluster.ready()
+    },
     logEntries: async () => (await cluster.status(first))?.commitIndex ?? Number.NaN,
     storedBytes: async (topic) => (await client.stream(topic).stats({ consistent: true })).bytes,
     stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),

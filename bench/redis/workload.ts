@@ -1,9 +1,7 @@
 /** `redis`: commands as the processes of a web application send them, mostly one at a time on each of many connections. */
-import { rmSync } from 'node:fs'
-import { findPeer } from '../brokers/programs.ts'
-import type { BenchOptions, ContenderName, PeerName } from '../options.ts'
+import type { BenchOptions } from '../options.ts'
 import { type Load, measurePhase, type Phase, type ProtocolWorkload } from '../protocols/rounds.ts'
-import type { Server } from '../protocols/servers.ts'
+import { type Server, startPeer } from '../protocols/servers.ts'
 import { Latencies } from '../stats/figures.ts'
 import { SLICE_SECONDS } from '../workloads/slices.ts'
 import { RedisConnection } from './connection.ts'
@@ -133,20 +131,6 @@ export function redisWorkload({ sizes }: BenchOptions): ProtocolWorkload {
   const others = [...emptyPolls, ...HASH_FIELDS.map((fields) => overwriteOf(fields, sizes[0]!))]
   const loads = [...writes, loadOf(transactions, oneConnection), ...reads, ...others.map((it) => loadOf(it, oneNode))]
   return { protocol: 'redis', startPeer, loads }
-}
-
-export async function startPeer(name: ContenderName, options: BenchOptions): Promise<Server> {
-  const start = findPeer(name as PeerName, options)
-  if (start === undefined) throw new Error('redis-server is not installed: name its directory with --programs')
-  const startedMs = performance.now()
-  const broker = await start()
-  return {
-    // The replicas of Redis accept no writes.
-    addresses: [new URL(broker.urls[0]!).host],
-    pids: broker.pids,
-    startMs: performance.now() - startedMs,
-    stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),
-  }
 }
 
 async function runRound(server: Server, placement: Placement, command: Command, key: string): Promise<Phase> {

@@ -10,8 +10,8 @@ import { split } from '../option-values.ts'
 import type { BenchOptions } from '../options.ts'
 import type { Row } from '../workloads/workload.ts'
 import { drawChart, formatRatio } from './chart.ts'
-import { brokersOf, type Results, ratioOf, readResults, writeResults } from './results.ts'
-import { COMMON_ARGS, type Command, commands, type ReportRow, reportRows } from './rows.ts'
+import { brokersOf, featuresOf, type Results, ratioOf, readResults, writeResults } from './results.ts'
+import { COMMON_ARGS, type Command, commands, groups, type ReportRow, reportRows } from './rows.ts'
 import { fillTables } from './tables.ts'
 
 const BENCH = path.join(import.meta.dirname, '../main.ts')
@@ -91,7 +91,7 @@ function draw(results: Results): void {
 
 function printRatios(title: string, results: Results): void {
   process.stdout.write(`\n## ${title}\n\n`)
-  for (const row of reportRows) {
+  for (const row of reportRows.filter(({ id }) => results[id]?.meshmq !== undefined)) {
     const peers = Object.keys(results[row.id] ?? {}).filter((broker) => broker !== 'meshmq')
     const ratios = peers.map((peer) => `${formatRatio(ratioOf(results, row, peer))} of ${peer}`)
     if (ratios.length > 0) process.stdout.write(`${row.id.padEnd(26)}${ratios.join(', ')}\n`)
@@ -123,6 +123,13 @@ async function main(): Promise<void> {
     const args = [...`${COMMON_ARGS} ${command.args}`.split(' '), `--peers=${peers}`, `--only=${[...loads]}`]
     const output = await runBench([...args, ...benchArgs], command, stopping.signal)
     for (const row of rows) {
+      if (groups.features.some((each) => each === row)) {
+        const features = featuresOf(row, output.rows)
+        if (features === undefined) continue
+        results[row.id] = features
+        incomplete.delete(row)
+        continue
+      }
       const brokers = brokersOf(row, output.rows, output.options.reps)
       const { meshmq } = brokers
       if (meshmq === undefined) continue

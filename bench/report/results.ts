@@ -1,10 +1,13 @@
 /** The figures of the report: how they are taken from the benchmark's output, stored, and compared. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { median } from '../stats/figures.ts'
+import { median, mediansOf } from '../stats/figures.ts'
 import type { Figures, Row } from '../workloads/workload.ts'
 import type { ReportRow } from './rows.ts'
 
-/** The runs of one row, by broker. They come from one call of the benchmark, so they can be compared. */
+/**
+ * The runs of one row, by broker. They come from one call of the benchmark, so they can be compared. A row of
+ * `features` has the features of its interface in place of brokers.
+ */
 export type Brokers = Readonly<Record<string, readonly Figures[]>>
 
 /** By the id of the row. */
@@ -19,7 +22,7 @@ export function readResults(file: string): Results {
 export function writeResults(file: string, results: Results): void {
   // A figure that does not apply is NaN, which is null in the benchmark's output.
   const rounded = (_: string, value: unknown) =>
-    typeof value === 'number' ? Number(value.toPrecision(DIGITS)) : (value ?? undefined)
+    typeof value === 'number' && !Number.isNaN(value) ? Number(value.toPrecision(DIGITS)) : value || undefined
   writeFileSync(file, `${JSON.stringify(results, rounded, 2)}\n`)
 }
 
@@ -33,6 +36,13 @@ export function brokersOf({ name }: ReportRow, output: readonly Row[], reps: num
       return [broker === '' || broker.startsWith('meshmq') ? 'meshmq' : broker, row.runs]
     }),
   )
+}
+
+/** Finds the features of an interface in the benchmark's output, each with its medians. Undefined if one has failed. */
+export function featuresOf({ name }: ReportRow, output: readonly Row[]): Brokers | undefined {
+  const own = output.filter((row) => row.name.startsWith(name))
+  if (own.length === 0 || own.some(({ problems }) => problems.length > 0)) return undefined
+  return Object.fromEntries(own.map((row) => [row.name.slice('features '.length), [mediansOf(row.runs)]]))
 }
 
 /** The values of a figure in all runs. Empty if the broker was not measured. */

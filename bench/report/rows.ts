@@ -88,6 +88,14 @@ const latency: Command = {
 const cold: Command = { args: 'cold-publish', peers: ['nats', 'redis'], omitsBuilds: true, minutesMax: 6 }
 const failover: Command = { args: 'failover --after=3', peers: [], omitsBuilds: true, minutesMax: 6 }
 
+/** The benchmark's own defaults are shorter, and leave more of the code cold. */
+const features: Command = {
+  args: 'features --nodes=1 --warm-up=0.6 --secs=0.1',
+  peers: ['nats', 'rabbitmq', 'redis', 'kafka', 'elasticmq'],
+  omitsBuilds: true,
+  minutesMax: 30,
+}
+
 /** These come before the arguments of each command, which may override them. */
 export const COMMON_ARGS = '--size=128 --reps=3 --warm-up=2 --secs=3'
 
@@ -215,6 +223,12 @@ const startRows = [row('start', '500,000 jobs', start, 'start, 500000 jobs', 'st
 
 const failoverRows = [row('failover', 'Leader killed', failover, 'failover 128 B, 100 in flight', 'stall ms')]
 
+/** Each of these stands for all features of one interface. */
+const featureRows = ['SDK', 'AMQP', 'Redis', 'Kafka', 'SQS', 'HTTP', 'CLI'].map((label) => ({
+  ...row(`features-${label.toLowerCase()}`, label, features, `features ${label}`, 'large / small'),
+  load: `${label}:`,
+}))
+
 export const groups = {
   kafka: kafkaRows,
   sqs: sqsRows,
@@ -229,6 +243,7 @@ export const groups = {
   frameworkMemory: frameworkMemoryRows,
   start: startRows,
   failover: failoverRows,
+  features: featureRows,
 }
 
 export const reportRows: readonly ReportRow[] = Object.values(groups).flat()
@@ -253,4 +268,5 @@ export const commands: readonly Command[] = [
   latency,
   failover,
   cold,
+  features,
 ]

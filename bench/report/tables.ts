@@ -3,9 +3,11 @@ import { formatFigure, formatRuns, median, tableLine } from '../stats/figures.ts
 import { type Results, valuesOf } from './results.ts'
 import { groups, peerTitles, type ReportRow } from './rows.ts'
 
-type Column = readonly [title: string, cell: (row: ReportRow) => string]
+type Column<T = ReportRow> = readonly [title: string, cell: (row: T) => string]
 
 const CPU_FIGURES = ['node CPU s/M', 'busiest CPU s/M']
+/** The table of features has this many for each kind of ratio. */
+const WORST_FEATURES = 10
 
 /** Returns the page with new tables. Throws if a marker names no table. */
 export function fillTables(page: string, results: Results): string {
@@ -78,10 +80,28 @@ function tablesOf(results: Results): Record<string, string> {
       runs('Lost', 'meshmq', 'missing'),
       runs('Stored twice', 'meshmq', 'stored twice'),
     ]),
+    features: worstFeatures(results),
   }
 }
 
-function table(corner: string, rows: readonly ReportRow[], columns: readonly Column[]): string {
+/** The features that are furthest behind their peers, and then those whose cost grows most with the input. */
+function worstFeatures(results: Results): string {
+  const all = groups.features.flatMap(({ id }) => Object.entries(results[id] ?? {}))
+  const features = all.map(([label, [figures]]) => ({ label, figures: figures! }))
+  type Feature = (typeof features)[number]
+  const worstBy = (...ratios: string[]) => {
+    const worst = ({ figures }: Feature) => Math.max(...ratios.map((name) => figures[name] || 0))
+    return features.toSorted((a, b) => worst(b) - worst(a)).slice(0, WORST_FEATURES)
+  }
+  const chosen = new Set([...worstBy('small / peer', 'large / peer'), ...worstBy('large / small')])
+  const names = ['small µs', 'large µs', 'large / small', 'small / peer', 'large / peer']
+  const columns = names.map(
+    (name): Column<Feature> => [name, ({ figures }) => formatFigure(figures[name] ?? Number.NaN)],
+  )
+  return table('Feature', [...chosen], columns)
+}
+
+function table<T extends { label: string }>(corner: string, rows: readonly T[], columns: readonly Column<T>[]): string {
   const head = tableLine([corner, ...columns.map(([title]) => title)])
   const lines = rows.map((row) => tableLine([row.label, ...columns.map(([, cell]) => cell(row))]))
   return `${head}|---|${'--:|'.repeat(columns.length)}\n${lines.join('')}`

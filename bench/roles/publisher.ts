@@ -1,6 +1,6 @@
 /** Publishes messages to a topic. */
 import { openSender } from '../clients/open.ts'
-import { type FeatureName, featureOf } from '../features.ts'
+import { type FeatureName, featureOf } from '../publish-features.ts'
 import { type PublishFigures, type PublishPlan, PublishRun } from './publish-run.ts'
 import { bodyMaker, cpuSince, type RoleControl } from './role.ts'
 

@@ -1,5 +1,4 @@
 /** `sqs`: the same calls against meshmq and against ElasticMQ. */
-import path from 'node:path'
 import type { BenchOptions, ContenderName } from '../options.ts'
 import type { Load, ProtocolWorkload } from '../protocols/rounds.ts'
 import type { Server } from '../protocols/servers.ts'
@@ -37,10 +36,10 @@ export function sqsWorkload(options: BenchOptions): ProtocolWorkload {
     name: `empty queue with ${CALLS_MAX} in flight`,
     round: (server, id) => runEmptyRound(server, id, callsOf(1, CALLS_MAX, 1)),
   }
-  const startPeer = async (_: ContenderName, { port, directory, programs, sizes }: BenchOptions): Promise<Server> => {
-    const peer = await startElasticMq(port, path.join(directory, 'elasticmq'), programs)
+  const startPeer = async (_: ContenderName, own: BenchOptions): Promise<Server> => {
+    const peer = await startElasticMq(own)
     for (let i = 0; i < JVM_WARM_UP_ROUNDS; i++)
-      for (const batch of BATCHES) await runRound(peer, `warm${i}-${batch}`, callsOf(sizes[0]!, CALLS_MAX, batch))
+      for (const batch of BATCHES) await runRound(peer, `warm${i}-${batch}`, callsOf(own.sizes[0]!, CALLS_MAX, batch))
     return peer
   }
   return { protocol: 'sqs', startPeer, loads: [...loads, emptyPolls] }

@@ -33,6 +33,13 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
 
+/** The median of each figure. */
+export function mediansOf(runs: readonly Readonly<Record<string, number>>[]): Record<string, number> {
+  return Object.fromEntries(
+    Object.keys(runs[0]!).map((name) => [name, median(runs.map((run) => run[name] ?? Number.NaN))]),
+  )
+}
+
 /** Formats rows as Markdown, with the median of each figure. A row with different columns starts a new table. */
 export function formatRows(
   rows: readonly { readonly name: string; readonly runs: readonly Readonly<Record<string, number>>[] }[],

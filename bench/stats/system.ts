@@ -1,5 +1,5 @@
 /** Statistics from Linux: CPU time of processes, idle time of the machine, flushes of the disk. */
-import { existsSync, mkdirSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
@@ -34,10 +34,28 @@ export interface NodeCpu {
 /** Returns a function that measures the nodes' CPU time since this call. */
 export function meterCpu(pids: readonly number[]): () => NodeCpu {
   const before = pids.map((pid) => cpuSeconds([pid]))
-  return () => {
-    const seconds = pids.map((pid, i) => cpuSeconds([pid]) - before[i]!)
-    return { total: seconds.reduce((sum, each) => sum + each, 0), busiest: Math.max(...seconds) }
-  }
+  return () => nodeCpuOf(pids.map((pid, i) => cpuSeconds([pid]) - before[i]!))
+}
+
+/** Like `meterCpu`, but in nanoseconds, for short intervals. It misses the threads that end meanwhile. */
+export function meterThreads(pids: readonly number[]): () => NodeCpu {
+  const before = new Map(pids.flatMap(threadSeconds))
+  const since = (pid: number) => threadSeconds(pid).reduce((sum, [id, now]) => sum + now - (before.get(id) ?? 0), 0)
+  return () => nodeCpuOf(pids.map(since))
+}
+
+function threadSeconds(pid: number): [id: string, seconds: number][] {
+  return readdirSync(`/proc/${pid}/task`).flatMap((id) => {
+    try {
+      return [[id, Number.parseInt(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8'), 10) / 1e9]]
+    } catch {
+      return []
+    }
+  })
+}
+
+function nodeCpuOf(seconds: readonly number[]): NodeCpu {
+  return { total: seconds.reduce((sum, each) => sum + each, 0), busiest: Math.max(...seconds) }
 }
 
 /** The columns for the CPU time that `count` messages or calls have taken. */

@@ -3,8 +3,8 @@
  * or from five queues with the same topic. The time runs from the first publish to the last confirmed acknowledgement.
  */
 
-import { type FeatureName, featureOf } from '../features.ts'
 import type { BenchOptions } from '../options.ts'
+import { type FeatureName, featureOf } from '../publish-features.ts'
 import { timeoutFor } from '../roles/role-process.ts'
 import { cpuFigures } from '../stats/system.ts'
 import { limited, MIB, messagesMaxFor, prefetchFor, windowFor } from './byte-limits.ts'

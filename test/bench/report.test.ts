@@ -49,6 +49,13 @@ After`)
   expect(() => fillTables('<!-- table mqtt -->\n<!-- end -->', results)).toThrow("there is no table 'mqtt'")
 })
 
+it('lists the ten features that are furthest behind a peer, and then the ten that grow most', () => {
+  const features = Array.from({ length: 25 }, (_, i) => [`F${i}`, [{ 'large / small': i, 'small / peer': 25 - i }]])
+  const page = fillTables('<!-- table features -->\n<!-- end -->', { 'features-sdk': Object.fromEntries(features) })
+  const listed = Array.from(page.matchAll(/^\| F(\d+) /gm), ([, number]) => Number(number))
+  expect(listed).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 24, 23, 22, 21, 20, 19, 18, 17, 16, 15])
+})
+
 it('draws ratios on a logarithmic axis, with a longer latency to the left of 1', () => {
   const chart = drawChart(results)
   const bars = [...chart.matchAll(/<rect x="(\d+)" y="\d+" width="(\d+)"/g)].map(([, x, width]) => [+x!, +width!])

@@ -6,6 +6,8 @@ import { describe, expect, inject, it, onTestFinished } from 'vitest'
 import { BenchCluster } from '../../bench/brokers/cluster.ts'
 import { PORTS } from '../../bench/brokers/programs.ts'
 import { readBuild } from '../../bench/build.ts'
+import { featuresOf } from '../../bench/report/results.ts'
+import { groups } from '../../bench/report/rows.ts'
 import { electionsOf } from '../../bench/workloads/sampling.ts'
 import type { Row } from '../../bench/workloads/workload.ts'
 import { freePortRow, realDiskFolder } from '../support/place.ts'
@@ -37,6 +39,30 @@ it('The workloads of streams append, replay, and measure a stream at two lengths
   const [append, replay, short, long] = rows.map(({ runs }) => runs[0]!)
   for (const rate of [append!['msgs/s'], replay!['msgs/s'], long!['reader msgs/s']]) expect(rate).toBeGreaterThan(0)
   expect(long!['stream GB']! / short!['stream GB']!).toBeCloseTo(10)
+})
+
+it('features runs each row of each interface, and the report finds them', { timeout: 900_000 }, async () => {
+  const { rows } = await bench('features', '--nodes=1', '--backlog=20', '--warm-up=0', '--secs=0')
+  const found = groups.features.map((row) => Object.values(featuresOf(row, rows) ?? {}).length)
+  expect(found).not.toContain(0)
+  expect(found.reduce((sum, count) => sum + count)).toBe(rows.length)
+  for (const { name, runs } of rows) expect(runs[0]!['large, elapsed µs'], name).toBeGreaterThan(0)
+})
+
+it('features compares the chosen rows on three nodes with another build', async () => {
+  const other = checkout('8.8.8')
+  const { rows } = await bench(
+    'features',
+    '--only=store.get',
+    '--backlog=2000',
+    '--secs=0.1',
+    '--warm-up=0',
+    `--peers=build:${other}`,
+  )
+  expect(rows.map(({ name }) => name)).toEqual(['features SDK: store.get, beside 1,000 or 2,000 keys'])
+  const figures = rows[0]!.runs[0]!
+  expect(figures['large / small']).toBeCloseTo(figures['large µs']! / figures['small µs']!)
+  expect(figures[`large / ${other}`]).toBeGreaterThan(0)
 })
 
 it('With --redis, the workloads use the protocol of Redis', async () => {
