@@ -16,7 +16,6 @@ import { type SetOptions, storedKeyOf, storeWrite, validateValue } from '../publ
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import type { Session } from '../session.ts'
 import { declarationOf } from './declaration.ts'
-import { addInTurn, type Increment, runningSums, type Sums } from './increments.ts'
 import { readSettingsOf } from './read-options.ts'
 import { Reader } from './reader.ts'
 import { StreamCalls } from './stream-calls.ts'
@@ -82,6 +81,9 @@ export interface StoreStats {
   /** The maximum number of bytes of keys and values that the store may hold. */
   readonly maxBytes: number
 }
+
+/** The latest pending `increment` for each client, store and key. The key's next increment waits for it. */
+const increments = new WeakMap<Session, Map<string, Promise<number>>>()
 
 /**
  * The handle of a store, returned by `client.store(name)`. A store keeps one value for each key, replicated and durable
@@ -165,28 +167,33 @@ export class Store<T = Body, Given = T> {
   async increment(key: string, by = 1, options?: Pick<SetOptions, 'ttlMs'> & CallOptions): Promise<number> {
     rejectUnknown('increment', options, ['ttlMs', 'signal'], 'third')
     if (!Number.isFinite(by)) throw new MeshError('Validation', 'increment takes a finite number')
-    const { ttlMs, signal } = options ?? {}
     const deadlineMs = this.#session.clock.now() + this.#settings.publishTimeoutMs
-    const increment = { by, ttlMs, signal, deadlineMs, isAlone: this.schema !== undefined }
-    const sum = await addInTurn(this.#session, `${this.name} ${key}`, increment, (amounts) =>
-      this.#add(key, amounts, increment),
-    )
-    if (sum !== undefined) return sum
-    throw new MeshError('Precondition', `the sum for the key '${key}' would be too large to be exact`)
+    // One client's increments of a key run one at a time, since they would otherwise conflict with each other.
+    const [turns, name] = [increments.get(this.#session) ?? new Map(), `${this.name} ${key}`]
+    const add = () => this.#increment(key, by, options ?? {}, deadlineMs)
+    const adding: Promise<number> = turns.get(name)?.then(add, add) ?? add()
+    increments.set(this.#session, turns.set(name, adding))
+    return await adding.finally(() => turns.get(name) === adding && turns.delete(name))
   }
 
-  async #add(key: string, amounts: readonly number[], { ttlMs, signal, deadlineMs }: Increment): Promise<Sums> {
+  async #increment(
+    key: string,
+    by: number,
+    { ttlMs, signal }: SetOptions & CallOptions,
+    deadlineMs: number,
+  ): Promise<number> {
     const { clock } = this.#session
     if (clock.now() >= deadlineMs) throw new MeshError('Overloaded', `too many increments of the key '${key}' wait`)
     for (let backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
       const { value, revision } = (await this.#get(key, { signal })) ?? { value: 0, revision: null }
       if (typeof value !== 'number')
         throw new MeshError('Precondition', `the value of the key '${key}' is not a number`)
-      const sums = runningSums(value, amounts)
-      const last = sums.findLast((sum) => sum !== undefined)
+      if (Math.abs(value + by) > Number.MAX_SAFE_INTEGER) {
+        throw new MeshError('Precondition', `the sum for the key '${key}' would be too large to be exact`)
+      }
       try {
-        if (last !== undefined) await this.#write('update', key, last, { ttlMs, signal, ifRevision: revision })
-        return sums
+        await this.#write('update', key, value + by, { ttlMs, signal, ifRevision: revision })
+        return value + by
       } catch (error) {
         if (!(error instanceof MeshError && error.code === 'Conflict') || clock.now() >= deadlineMs) throw error
       }

@@ -46,9 +46,9 @@ function withStore() {
   return { world, reads, get }
 }
 
-it('reads an entry once, and then only the bytes of each value', async () => {
+it('reads an entry once, then only the bytes of each value, and a recent value not at all', async () => {
   const { reads, get } = withStore()
-  for (const key of ['k100', 'k0', 'k199']) expect(await get(key)).toEqual(await withStore().get(key))
+  for (const key of ['k100', 'k0', 'k199', 'k0']) expect(await get(key)).toEqual(await withStore().get(key))
   expect(reads).toEqual(['entry', 100, 299])
 })
 

@@ -1,7 +1,6 @@
 /** Stores through the SDK, on the virtual clock. */
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { z } from 'zod'
 import type { Client, Store, StoreChange } from '../../client/index.ts'
 import { TOMBSTONES_EXTRA } from '../../node/machine/base/constants.ts'
 import { TestMesh } from '../../node/testing/index.ts'
@@ -89,26 +88,6 @@ describe('a store', () => {
     expect(sums).toEqual(upTo(20).map((n) => n + 1))
     await expect(store.increment('count', Number.MAX_SAFE_INTEGER)).rejects.toThrow('too large to be exact')
     expect(await store.increment('count')).toBe(21)
-  })
-
-  it('writes once for the increments that wait together, and gives each its own sum or error', async () => {
-    await store.declare()
-    const amounts = [1, 2, Number.MAX_SAFE_INTEGER, 0.5, -10]
-    const sums = await Promise.allSettled(amounts.map((by) => store.increment('count', by)))
-    const tooLarge = { reason: { code: 'Precondition' } }
-    expect(sums).toMatchObject([{ value: 1 }, { value: 3 }, tooLarge, { value: 3.5 }, { value: -6.5 }])
-    expect(await store.get('count')).toMatchObject({ value: -6.5, revision: 1 })
-  })
-
-  it('keeps increments apart that have their own signal or a schema', async () => {
-    await store.declare()
-    const abort = new AbortController()
-    const calls = [undefined, { signal: abort.signal }, undefined].map((options) => store.increment('a', 1, options))
-    abort.abort()
-    expect(await Promise.allSettled(calls)).toMatchObject([{ value: 1 }, { reason: { code: 'Aborted' } }, { value: 2 }])
-    const limited = client.store('marks', z.number().max(2))
-    const sums = await Promise.allSettled(upTo(3).map(() => limited.increment('b')))
-    expect(sums).toMatchObject([{ value: 1 }, { value: 2 }, { reason: { code: 'Validation' } }])
   })
 
   it('refuses what exceeds its limits, and takes what makes room', async () => {

@@ -5,7 +5,7 @@
  * notes the *extents* of the values near it: where each one lies in its entry, and its checksum. Later reads fetch only
  * those bytes. If the entry has been compacted since, or the bytes fail the checksum, it is read whole again.
  *
- * The extents are on the heap, and so count toward the memory alarm.
+ * Everything here is on the heap, and so counts toward the memory alarm.
  */
 import { crc32 } from '../../base/checksum.ts'
 import type { CompactedRow, StoreView } from '../../machine/index.ts'
@@ -17,6 +17,10 @@ export const SMALL_VALUE_BYTES_MAX = 64 * 1024
 const PAGE_OFFSETS = 256
 /** An extent is stored as the value's offset, followed by its four fields. */
 const EXTENT_NUMBERS = 5
+/** The size of each of the two generations of recently read values, bytes. */
+const GENERATION_BYTES = 1024 * 1024
+/** The memory that a recently read value takes beyond its bytes. */
+const RECENT_ROW_BYTES = 64
 
 interface Extent extends EntryPart {
   readonly checksum: number
@@ -26,6 +30,10 @@ export class StoreValues {
   readonly #bodies: BodyReader
   /** By the rows of a store, so that the extents are freed with the store. */
   readonly #extents = new WeakMap<StoreView['rows'], Extents>()
+  /** Values that were read recently, as Latin-1 strings. When the young generation is full, it replaces the old one. */
+  #young = new Map<CompactedRow, string>()
+  #old = new Map<CompactedRow, string>()
+  #youngBytes = 0
 
   constructor(bodies: BodyReader) {
     this.#bodies = bodies
@@ -42,9 +50,13 @@ export class StoreValues {
       // The message is copied, since a view would keep the whole entry in memory.
       return message && Buffer.from(message)
     }
+    const recent = this.#young.get(row) ?? this.#old.get(row)
+    if (recent !== undefined) return Buffer.from(recent, 'latin1')
     const extent = this.#extents.get(store.rows)?.get(row.offset)
     const message = extent && (await this.#bodies.readPart(row.index, extent))
-    return message && checksumOf(message) === extent!.checksum ? message : undefined
+    if (message === undefined || checksumOf(message) !== extent!.checksum) return undefined
+    this.#remember(row, message)
+    return message
   }
 
   /** Notes the extents of the row's value, and of those near it whose entries are in memory. */
@@ -74,6 +86,12 @@ export class StoreValues {
     }
     // The extents of replaced and deleted values are not removed one by one.
     extents.trim(2 * rows.size)
+  }
+
+  #remember(row: CompactedRow, message: Buffer): void {
+    if (this.#youngBytes >= GENERATION_BYTES) [this.#old, this.#young, this.#youngBytes] = [this.#young, new Map(), 0]
+    this.#young.set(row, message.toString('latin1'))
+    this.#youngBytes += message.length + row.key.length + RECENT_ROW_BYTES
   }
 }
 

@@ -15,11 +15,6 @@ export interface File {
    * file.
    */
   read(buffer: Uint8Array, position: number): Promise<number>
-  /**
-   * Reads a few bytes at once, if they are likely to be in the page cache. Returns their number, which may be less than
-   * the buffer holds, or undefined if the caller must use `read`.
-   */
-  readCached?(buffer: Uint8Array, position: number): number | undefined
   size(): Promise<number>
   close(): Promise<void>
 }

@@ -5,10 +5,9 @@
  * to find them again. So one trip through the thread pool replaces the two of write and fdatasync
  * (docs/internals/adr/0001 has the measurements). Windows has no O_DSYNC, so there a sync follows each write.
  */
-import { close, constants, fdatasync, fstat, fsync, open, read, readSync, writev } from 'node:fs'
+import { close, constants, fdatasync, fstat, fsync, open, read, writev } from 'node:fs'
 import { mkdir, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { CachedReads } from './cached-reads.ts'
 import type { File, Files } from './files.ts'
 import { freeBytes, type StatFileSystem } from './volume-space.ts'
 import { windowsFiles } from './windows-files.ts'
@@ -68,12 +67,10 @@ function remainder(buffers: readonly Uint8Array[], written: number): Uint8Array[
 
 class NodeFile implements File {
   readonly #calls: SystemCalls
-  readonly #cachedReads: CachedReads
   readonly #descriptor: number
 
-  constructor(calls: SystemCalls, cachedReads: CachedReads, descriptor: number) {
+  constructor(calls: SystemCalls, descriptor: number) {
     this.#calls = calls
-    this.#cachedReads = cachedReads
     this.#descriptor = descriptor
   }
 
@@ -96,12 +93,7 @@ class NodeFile implements File {
       if (bytes === 0) break
       filled += bytes
     }
-    this.#cachedReads.finished()
     return filled
-  }
-
-  readCached(buffer: Uint8Array, position: number): number | undefined {
-    return this.#cachedReads.attempt(() => readSync(this.#descriptor, buffer, 0, buffer.length, position))
   }
 
   size(): Promise<number> {
@@ -113,9 +105,9 @@ class NodeFile implements File {
   }
 }
 
-const posixFilesOn = (calls: SystemCalls, cachedReads: CachedReads): Files => ({
+const posixFilesOn = (calls: SystemCalls): Files => ({
   async open(path, options) {
-    return new NodeFile(calls, cachedReads, await calls.open(path, openFlags(options?.create === true), 0o640))
+    return new NodeFile(calls, await calls.open(path, openFlags(options?.create === true), 0o640))
   },
 
   async list(directory) {
@@ -149,8 +141,7 @@ const posixFilesOn = (calls: SystemCalls, cachedReads: CachedReads): Files => ({
 })
 
 export function filesOn(calls: SystemCalls): Files {
-  const files = posixFilesOn(calls, new CachedReads(() => performance.now()))
-  return process.platform === 'win32' ? windowsFiles(files) : files
+  return process.platform === 'win32' ? windowsFiles(posixFilesOn(calls)) : posixFilesOn(calls)
 }
 
 export const nodeFiles: Files = filesOn(pooledCalls)

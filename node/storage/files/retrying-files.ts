@@ -32,7 +32,6 @@ function retryingFile(file: File, retry: ShortageRetry): File {
   return {
     writeDurable: (buffers, position) => file.writeDurable(buffers, position),
     read: (buffer, position) => retry.run(() => file.read(buffer, position)),
-    readCached: (buffer, position) => file.readCached?.(buffer, position),
     size: () => retry.run(() => file.size()),
     close: () => file.close(),
   }

@@ -49,15 +49,8 @@ interface Span extends Part {
   readonly to: number
 }
 
-interface PartRead {
-  readonly part: Part
-  readonly buffer: Buffer
-}
-
 interface OpenSegment {
   readonly file: Promise<File>
-  /** The file, once a read has waited for it. */
-  opened?: File
   reads: number
 }
 
@@ -70,7 +63,7 @@ export class LogReader {
   /** The open segments, in order of last use. */
   readonly #open = new Map<number, OpenSegment>()
   /** The reads of parts that wait for their turn, if a further one may join them. */
-  #joinable: { readonly parts: PartRead[]; readonly read: Promise<Buffer[]> } | undefined
+  #joinable: { readonly parts: Part[]; readonly read: Promise<Buffer[]> } | undefined
 
   constructor(files: Files, directory: string, identity: LogIdentity) {
     this.#files = files
@@ -112,21 +105,19 @@ export class LogReader {
 
   /** Reads a part of a record. The caller must verify the bytes, which may be fewer. Rejects like `read`. */
   async readPart(part: Part): Promise<Buffer> {
-    const buffer = Buffer.allocUnsafe(part.bytes)
-    if (this.#open.get(part.sequence)?.opened?.readCached?.(buffer, part.offset) === part.bytes) return buffer
-    const parts: PartRead[] = []
+    const parts: Part[] = []
     this.#joinable ??= { parts, read: this.#run(() => this.#readParts(parts)) }
     const joined = this.#joinable
-    const count = joined.parts.push({ part, buffer })
+    const count = joined.parts.push(part)
     if (count === PARTS_PER_READ) this.#joinable = undefined
     return (await joined.read)[count - 1]!
   }
 
-  async #readParts(parts: readonly PartRead[]): Promise<Buffer[]> {
+  async #readParts(parts: readonly Part[]): Promise<Buffer[]> {
     // Let the reads that are requested at the same time join.
     await undefined
     if (this.#joinable?.parts === parts) this.#joinable = undefined
-    const reads = parts.map(({ part, buffer }) => this.#readSpan(part, buffer))
+    const reads = parts.map((part) => this.#readSpan(part, Buffer.allocUnsafe(part.bytes)))
     // Even if one fails, no file may be closed before the others have ended.
     await Promise.allSettled(reads)
     return await Promise.all(reads)
@@ -174,8 +165,7 @@ export class LogReader {
     const segment = this.#use(span.sequence)
     let read: number
     try {
-      segment.opened = await segment.file
-      read = await readAround(segment.opened, buffer, span.offset)
+      read = await readAround(await segment.file, buffer, span.offset)
     } catch (cause) {
       throw new StorageFailedError(`${this.#path(span)} cannot be read`, { cause })
     } finally {
