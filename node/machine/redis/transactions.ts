@@ -27,7 +27,7 @@ import { memoryRejection } from './checks/memory.ts'
 import { lacksEntries, loadedFor } from './checks/redeliveries.ts'
 import { strictRejection } from './checks/strict.ts'
 import { messagesOf } from './checks/validate.ts'
-import { workOf } from './checks/work.ts'
+import { workOf, workOfPeek } from './checks/work.ts'
 import { del, expire, expireIfDue } from './commands/deletion.ts'
 import { ByteBudget } from './commands/entries.ts'
 import * as groups from './commands/groups.ts'
@@ -269,7 +269,6 @@ export function readTransactions(
     }
     const scope: ReadScope = { state, session, nowMs, sealed: transaction.sealed ?? [] }
     const work = workOf(state, transaction)
-    budget -= work
     const stop = work > TRANSACTION_WORK_MAX ? tooLarge : stopOf(scope, transaction)
     // A poll that finds nothing still counts as a write. Send it through the log, so that its rejection is audited.
     if (stop !== undefined && 'code' in stop && !transaction.operations.every(isRead))
@@ -288,6 +287,7 @@ export function readTransactions(
       return (reads[operation.type] as (scope: ReadScope, operation: Operation) => Result)(scope, operation)
     }
     const results = inTurn(transaction.operations, read)
+    budget -= workOfPeek(state, transaction, results) ?? work
     applied.push({ results, commands: commands instanceof OverBudget ? rejected(commands) : commands })
   }
   return pipelineResult(applied)

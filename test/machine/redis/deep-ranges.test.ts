@@ -21,7 +21,13 @@ function list(version?: number) {
       Results['pop'] &
       Results['describe']
   }
-  return { run, send, peek: (start: number, stop: number) => run({ type: 'peek', name, start, stop }) }
+  const read = (operations: Operation[]) =>
+    world.machine.redis.read(
+      client.session,
+      operations.map((each) => ({ operations: [each] })),
+      world.machine.wallMs,
+    )!
+  return { run, read, send, peek: (start: number, stop: number) => run({ type: 'peek', name, start, stop }) }
 }
 
 const places = (messages: readonly Pick<LogRange, 'index' | 'position'>[]) =>
@@ -64,6 +70,15 @@ it('limits the size of a reply, and not its position', () => {
     'only 100000 messages of a list can be read in place by one command',
   )
   expect(places(peek(-1, -1).messages)).toEqual(places(run({ type: 'pop', name, end: 'right', max: 1 }).logRanges))
+})
+
+it('answers a whole pipeline of short ranges at once, but not of long ones or of a queue with priorities', () => {
+  const { read, send } = longList()
+  const answered = (stop: number) => read(new Array(100).fill({ type: 'peek', name, start: 0, stop })).results.length
+  expect(answered(1)).toBe(100)
+  expect(answered(49_999)).toBeLessThan(20)
+  send(name, { priority: 9 })
+  expect(answered(1)).toBeLessThan(20)
 })
 
 it('reads only the oldest elements of a queue with priorities', () => {

@@ -6,7 +6,9 @@
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import { namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
+import type { Result } from '../../../../wire/redis/results.ts'
 import { LOOKS_PER_CLAIM } from '../../../redis-keyspace/commands/group-options.ts'
+import { isPlainList } from '../../backlog/plain-list.ts'
 import { SINGLE_MESSAGE_WORK, SKIPPED_RANGES_MAX } from '../../base/constants.ts'
 import { countOf } from '../../routing/streams.ts'
 import type { State, Stream } from '../../state/state.ts'
@@ -32,6 +34,21 @@ export function workOf(state: State, { operations, conditions = [] }: RedisTrans
     earlier.add(operation)
   }
   return work
+}
+
+/**
+ * The work that a lone LRANGE or LINDEX has taken, or undefined if only the estimate is known. The estimate allows for a
+ * pass over the list, but a plain list skips whole blocks of elements.
+ */
+export function workOfPeek(
+  state: State,
+  { operations, conditions = [] }: RedisTransaction,
+  [result]: readonly Result[],
+): number | undefined {
+  const isLone = operations.length === 1 && conditions.length === 0 && operations[0]!.type === 'peek'
+  const queue = isLone ? state.queues.get(operations[0]!.name) : undefined
+  if (queue === undefined || !isPlainList(queue.backlog) || !('messages' in result!)) return undefined
+  return ROW_WORK + 2 * result.messages.length + (listLength(queue) >> 10)
 }
 
 function workOfOperation(state: State, operation: Operation, earlier: EarlierOperations): number {
