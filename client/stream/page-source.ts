@@ -21,6 +21,13 @@ import type { ReadSettings, Start } from './read-options.ts'
 const RETRY_MS = 250
 /** Multiplies `requestTimeoutMs` for reads of an offloaded stream, since downloads from the bucket may be queued. */
 const BUCKET_TIMEOUT_FACTOR = 6
+/**
+ * A program may want only a few messages. So the first page is small, and each further one is larger by a factor, until
+ * the node's limit applies.
+ */
+const FIRST_PAGE_BYTES = 2 * 1024
+const PAGE_GROWTH = 8
+const GROWING_BYTES_MAX = 256 * 1024
 
 /** Where a reader begins and ends. Both are determined once, by a linearizable read. */
 export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt' | 'deletionsFrom'> {
@@ -49,6 +56,7 @@ export class PageSource {
    */
   readonly #keyEnds: number[] = []
   #isOffloaded = false
+  #pageBytes: number | undefined = FIRST_PAGE_BYTES
   /**
    * Overrides for the reader's cursor. They are set once the reader has accepted that it missed tombstones, so that the
    * node stops refusing its reads with `OffsetGone`.
@@ -155,7 +163,10 @@ export class PageSource {
   ): Promise<StreamPage> {
     const { key, prefix } = this.#read
     const waitMs = Math.floor(this.#settings.requestTimeoutMs / 2)
-    const cursor = { identity, offsets, waitMs, ...defined({ ends, snapshotAt, deletionsFrom, key, prefix, keyEnd }) }
+    const bytesMax = this.#pageBytes
+    this.#pageBytes = bytesMax && bytesMax * PAGE_GROWTH <= GROWING_BYTES_MAX ? bytesMax * PAGE_GROWTH : undefined
+    const optional = defined({ ends, snapshotAt, deletionsFrom, key, prefix, keyEnd, bytesMax })
+    const cursor = { identity, offsets, waitMs, ...optional }
     const page = await this.#query('readStream', { cursor }).catch((error: MeshError) => {
       // The node may be so far behind that it does not know the stream yet, so repeat the read as a linearizable one.
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error

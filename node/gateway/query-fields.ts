@@ -74,9 +74,8 @@ export function readOtherStream(value: unknown): QueryRequest<'sharedMessages'>[
 }
 
 export function readCursor(value: unknown): StreamCursor {
-  const { identity, offsets, ends, waitMs, key, prefix, keyEnd, snapshotAt, deletionsFrom } = (value ?? {}) as Readonly<
-    Record<string, unknown>
-  >
+  const fields = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { identity, offsets, ends, waitMs, key, prefix, keyEnd, snapshotAt, deletionsFrom, bytesMax } = fields
   const isOffset = (offset: unknown) => offset === OLDEST_OFFSET || isCount(offset)
   const isList = (list: unknown): list is number[] => {
     return Array.isArray(list) && list.length <= limits.partitionsMax && list.every(isOffset)
@@ -94,7 +93,8 @@ export function readCursor(value: unknown): StreamCursor {
     ...(isCount(keyEnd) && { keyEnd }),
     ...(isList(snapshotAt) && { snapshotAt }),
     ...(isList(deletionsFrom) && { deletionsFrom }),
-    ...((value as StreamCursor).keepsTombstones === true && { keepsTombstones: true }),
+    ...(isCount(bytesMax) && bytesMax > 0 && { bytesMax }),
+    ...(fields.keepsTombstones === true && { keepsTombstones: true }),
   }
 }
 

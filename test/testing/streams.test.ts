@@ -1,6 +1,7 @@
 /** Streams through the SDK, on the virtual clock. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client, ReadOptions, Stream, StreamGap, StreamMessage } from '../../client/index.ts'
+import { StreamReads } from '../../node/gateway/reads/stream-reads.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 
 const MINUTE = 60_000
@@ -29,6 +30,17 @@ const upTo = (count: number, from = 0) => Array.from({ length: count }, (_, i) =
 const appendAll = (numbers: number[]) => Promise.all(numbers.map((number) => orders.append('a', number)))
 
 describe('a stream', () => {
+  it('sends a small first page, and then ever larger ones', async () => {
+    await orders.declare({ retention: 'forever' })
+    await appendAll(upTo(10_000))
+    const reads = vi.spyOn(StreamReads.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    expect(await bodies({ from: { offset: 500 } })).toEqual(upTo(9_500, 500))
+    const pages = await Promise.all(reads.mock.results.map(async ({ value }) => (await value).messages.length))
+    expect(pages[0]).toBeLessThan(100)
+    expect(pages.length).toBeLessThan(7)
+  })
+
   it('keeps appended and published messages in order, for any number of readers', async () => {
     await orders.declare({ bind: 'orders.#', retention: 'forever' })
     const first = await orders.append('other', { n: 1 }, { key: 'k', headers: { h: 1 } })

@@ -271,6 +271,8 @@ export interface StreamCursor {
    * an empty message. In addition, the read fails if a trim has removed any message after `offsets`.
    */
   readonly keepsTombstones?: boolean
+  /** Asks for a smaller page than the node's largest. The node may exceed it by one stored batch of messages. */
+  readonly bytesMax?: number
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }

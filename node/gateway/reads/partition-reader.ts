@@ -150,7 +150,7 @@ export class PartitionReader {
     const plan = makePlan()
     const { missing, isLost, ...page } = await (plan.sealed
       ? this.#sealed(plan.sealed, bytesMax, codecs)
-      : this.#logged(plan.ranges, codecs))
+      : this.#logged(plan.ranges, codecs, bytesMax))
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
     // The first message was not where the plan said. It may have been sealed or removed during the read, so plan again,
     // and retry if the new plan begins elsewhere.
@@ -311,7 +311,11 @@ export class PartitionReader {
   }
 
   /** Reads stream messages from the Raft log, up to the first missing one. A tombstone becomes an empty message. */
-  async #logged(planned: readonly PlannedRange[], codecs?: readonly number[]): Promise<Bodies> {
+  async #logged(
+    planned: readonly PlannedRange[],
+    codecs?: readonly number[],
+    bytesMax = PAGE_BYTES_MAX,
+  ): Promise<Bodies> {
     const reader = new MessageReader()
     let slice: TimeSlice | undefined
     const messages: PartitionMessage[] = []
@@ -331,7 +335,7 @@ export class PartitionReader {
       const batch = entry && reader.readStoredBatch(entry, position)
       if (batch?.records === count && accepts(codecs, batch.message)) {
         bytes += pageBytesOf(batch)
-        if (bytes > PAGE_BYTES_MAX && messages.length > 0) break
+        if (bytes > bytesMax && messages.length > 0) break
         messages.push(withoutSparseView(batch, entry!, 1))
         addRange(ranges, partition, offset, count)
         continue
@@ -348,7 +352,7 @@ export class PartitionReader {
         if (message === undefined)
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)
-        if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
+        if (bytes > bytesMax && messages.length > 0) return { messages, ranges }
         messages.push(entry === undefined || batch !== undefined ? message : withoutSparseView(message, entry, count))
         addRange(ranges, partition, offset + i, 1)
       }

@@ -138,7 +138,7 @@ export class StreamReads {
     // Do not wait for the bucket here, which would block the session's other reads. `whenReadable` waits instead.
     if (this.#download(name, cursor) !== undefined)
       throw new MeshError('Overloaded', `the bucket has not sent the next messages of the stream '${name}' yet`)
-    const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor))
+    const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor), bytesMaxOf(cursor))
     const { offsets, gap = page.lost, searched, ranges } = page.plan
     if (gap !== undefined) return { ...gapAt(offsets, gap), ...(page.isLossAccepted && { isLossAccepted: true }) }
     if (searched === undefined) return pageOf(offsets, page)
@@ -206,7 +206,7 @@ export class StreamReads {
   }
 
   #plan(name: string, cursor: StreamCursor): ReadPlan {
-    const plan = this.#machine.streams.planRead(name, cursor, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
+    const plan = this.#machine.streams.planRead(name, cursor, bytesMaxOf(cursor), PAGE_MESSAGES_MAX)
     if (plan === undefined)
       throw this.#machine.streams.info(name) === undefined
         ? noSuchStreamError(this.#machine, name)
@@ -247,6 +247,10 @@ function pageOf(
 ): CursorPage {
   if (searched === undefined) return { offsets, messages, ranges, buffer }
   return { offsets, messages, buffer, ranges: [...ranges, [searched.partition, searched.end, 0]] }
+}
+
+function bytesMaxOf({ bytesMax = PAGE_BYTES_MAX }: StreamCursor): number {
+  return Math.min(bytesMax, PAGE_BYTES_MAX)
 }
 
 function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
