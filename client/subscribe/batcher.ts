@@ -1,39 +1,62 @@
 /**
- * The option `batch` of `queue.consume`: it collects dispatched messages into batches, and reads each message's outcome
- * from what the handler returns. Leases, retries and settlement are those of single messages (handler-subscription.ts).
+ * The option `batch` of `queue.consume`: it collects dispatched messages into batches, and calls their handler. Leases,
+ * retries and settlement are those of single messages (handler-subscription.ts).
  */
 import { Deque } from '../../wire/collections/deque.ts'
-import { MeshError } from '../../wire/errors.ts'
 import { isObject } from '../../wire/guards.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Delivery } from '../message/delivery.ts'
 import { PermanentError } from '../message/settlement.ts'
 import type { BatchSettings } from './subscribe-options.ts'
 
+interface BatchOwner {
+  /** Handles a batch. Never rejects. */
+  run(batch: Delivery[]): Promise<void>
+  /** Called when there is room for further messages. */
+  dispatch(): void
+  /** Whether a message is being validated, and so is about to be added. */
+  isValidating(): boolean
+}
+
 export class Batcher {
   readonly #settings: BatchSettings
   readonly #clock: Clock
-  /** Handles a batch. Never rejects. */
-  readonly #run: (batch: Delivery[]) => Promise<void>
+  readonly #owner: BatchOwner
   /** The batches that wait for a running one to end. */
   readonly #complete = new Deque<Delivery[]>()
   #growing: Delivery[] = []
+  #isDue = false
   #running = 0
   #cancelWait = () => {}
 
-  constructor(settings: BatchSettings, clock: Clock, run: (batch: Delivery[]) => Promise<void>) {
+  constructor(settings: BatchSettings, clock: Clock, owner: BatchOwner) {
     this.#settings = settings
     this.#clock = clock
-    this.#run = run
+    this.#owner = owner
   }
 
-  /** A redelivered message is a batch of its own, so that one bad message cannot use up the attempts of others. */
+  /**
+   * Messages stay in the consumer's buffer until a handler is free, so that a backlog gives full batches. They are
+   * validated one at a time, which keeps their order.
+   */
+  get hasRoom(): boolean {
+    return this.#running < this.#settings.concurrency && !this.#owner.isValidating()
+  }
+
+  /** A message that may have failed is a batch of its own, so that it cannot use up the attempts of others. */
   add(delivery: Delivery): void {
-    const isAlone = delivery.attempt > 1
+    const isAlone = delivery.attempt > 1 && delivery.row.neverFailed !== true
     if (isAlone) this.#endBatch()
     const size = this.#growing.push(delivery)
     if (isAlone || size === this.#settings.max) this.#endBatch()
-    else if (size === 1) this.#wait()
+    else if (size === 1) this.#wait(delivery)
+    this.#start()
+  }
+
+  /** Call it after each dispatch, since a batch that is due waits for the messages that are being validated. */
+  startIfDue(): void {
+    if (!this.#isDue || this.#owner.isValidating()) return
+    this.#endBatch()
     this.#start()
   }
 
@@ -45,20 +68,23 @@ export class Batcher {
     return waiting
   }
 
-  #wait(): void {
+  #wait({ lease }: Delivery): void {
     const batch = this.#growing
     const end = () => {
       if (this.#growing !== batch) return
-      this.#endBatch()
-      this.#start()
+      this.#isDue = true
+      this.startIfDue()
     }
-    if (this.#settings.waitMs === 0) this.#clock.defer(end)
-    else this.#cancelWait = this.#clock.setTimer(this.#settings.waitMs, end)
+    // The handler needs the other half of the lease.
+    const waitMs = Math.min(this.#settings.waitMs, (lease!.visibilityTimeoutMs + lease!.extendMaxMs) / 2)
+    if (waitMs === 0) this.#clock.defer(end)
+    else this.#cancelWait = this.#clock.setTimer(waitMs, end)
   }
 
   #endBatch(): void {
     if (this.#growing.length === 0) return
     this.#cancelWait()
+    this.#isDue = false
     this.#complete.push(this.#growing)
     this.#growing = []
   }
@@ -68,34 +94,34 @@ export class Batcher {
       const batch = this.#complete.shift()!.filter(({ isOpen }) => isOpen)
       if (batch.length === 0) continue
       this.#running++
-      void this.#run(batch).then(() => {
+      void this.#owner.run(batch).then(() => {
         this.#running--
         this.#start()
+        this.#owner.dispatch()
       })
     }
   }
 }
 
-/** Calls the handler of a batch of `size` messages, and resolves with the outcome of each. */
-export async function outcomesOf(size: number, call: () => unknown): Promise<PromiseSettledResult<unknown>[]> {
+/**
+ * Calls the handler of a batch of `size` messages. Rejects if it throws, or returns an array with a failure. A place in
+ * that array does not tell which message has failed, since the handler may have sorted or grouped the messages.
+ */
+export async function callForBatch(size: number, call: () => unknown): Promise<void> {
   try {
     const returned = await call()
-    if (!Array.isArray(returned) || !returned.some(isOutcome)) return Array(size).fill({ status: 'fulfilled' })
-    if (returned.length === size && returned.every(isOutcome)) return returned
-    throw new MeshError('Validation', `the handler must return an outcome for each of its ${size} messages, or none`)
+    for (const outcome of Array.isArray(returned) ? await Promise.allSettled(returned) : []) {
+      const item: unknown = outcome.status === 'fulfilled' ? outcome.value : outcome
+      if (item instanceof Error) throw item
+      if (isRejection(item)) throw item.reason
+    }
   } catch (error) {
     // Which message is to blame shows only when they come again, one by one.
-    const isUnclear = size > 1 && error instanceof PermanentError
-    return Array(size).fill({
-      status: 'rejected',
-      reason: isUnclear ? new Error(error.message, { cause: error }) : error,
-    })
+    throw size > 1 && error instanceof PermanentError ? new Error(error.message, { cause: error }) : error
   }
 }
 
-function isOutcome(value: unknown): value is PromiseSettledResult<unknown> {
-  return (
-    isObject(value) &&
-    (value.status === 'fulfilled' ? 'value' in value : value.status === 'rejected' && 'reason' in value)
-  )
+/** A row of a database may have these two fields too, but then it has others. */
+function isRejection(value: unknown): value is PromiseRejectedResult {
+  return isObject(value) && value.status === 'rejected' && 'reason' in value && Object.keys(value).length === 2
 }

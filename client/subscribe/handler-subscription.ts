@@ -5,7 +5,7 @@ import { afterCallerResumes, isThenable } from '../base/timeouts.ts'
 import type { Delivery } from '../message/delivery.ts'
 import { acceptedWith, RetryAfterError, requeued, type Settlement, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
-import { Batcher, outcomesOf } from './batcher.ts'
+import { Batcher, callForBatch } from './batcher.ts'
 import { type AnyHandler, withTimeout } from './handler-timeout.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 import { BaseSubscription, type Handler, type SubscriptionContext } from './subscription.ts'
@@ -22,7 +22,13 @@ export class HandlerSubscription extends BaseSubscription {
     const { batch, timeoutMs } = settings
     const given = handler as AnyHandler
     this.#handler = timeoutMs === 0 ? given : withTimeout(given, timeoutMs, context.clock, this.outcome.promise)
-    this.#batcher = batch && new Batcher(batch, context.clock, (deliveries) => this.#handleBatch(deliveries))
+    this.#batcher =
+      batch &&
+      new Batcher(batch, context.clock, {
+        run: (deliveries) => this.#handleBatch(deliveries),
+        dispatch: () => this.dispatch(),
+        isValidating: () => this.validating > 0,
+      })
   }
 
   /** Resolves when the consumer is set up. Rejects if the cluster rejects the subscription. */
@@ -46,7 +52,12 @@ export class HandlerSubscription extends BaseSubscription {
   }
 
   get hasCapacity(): boolean {
-    return this.#isStarted && !this.isFull
+    return this.#isStarted && !this.isFull && this.#batcher?.hasRoom !== false
+  }
+
+  protected override dispatch(): void {
+    super.dispatch()
+    this.#batcher?.startIfDue()
   }
 
   override stop(): void {
@@ -67,14 +78,13 @@ export class HandlerSubscription extends BaseSubscription {
 
   /** Each message is handled as if a handler of its own had waited for the batch. */
   async #handleBatch(batch: Delivery[]): Promise<void> {
-    const calls: { resolve(result: unknown): void; reject(error: unknown): void }[] = []
-    const waitForBatch = () => new Promise((resolve, reject) => calls.push({ resolve, reject }))
-    const tasks = batch.map((delivery) => this.#handle(delivery, waitForBatch))
-    const outcomes = await outcomesOf(calls.length, () => runForAll(tasks, this.#handler, batch))
-    for (const [i, outcome] of outcomes.entries()) {
-      if (outcome.status === 'fulfilled') calls[i]!.resolve(outcome.value)
-      else calls[i]!.reject(outcome.reason)
-    }
+    let follow = (_: Promise<void>) => {}
+    const handled = new Promise<void>((resolve) => {
+      follow = resolve
+    })
+    const tasks = batch.map((delivery) => this.#handle(delivery, () => handled))
+    follow(callForBatch(batch.length, () => runForAll(tasks, this.#handler, [...batch])))
+    await handled.catch(() => {})
   }
 
   #handle(delivery: Delivery, handler: AnyHandler): Task {

@@ -68,8 +68,8 @@ export type ConsumeOptions = Omit<SubscribeOptions, 'queue'>
 export interface ConsumeBatchOptions extends ConsumeOptions {
   /**
    * A batch has at most `max` messages. A smaller one starts when its first message has waited for `waitMs`
-   * milliseconds, by default 0. A redelivered message comes alone. `max` times `concurrency` is at most 10,000, and is
-   * the default of `prefetch`.
+   * milliseconds, by default 0. A message that has failed before comes alone. `max` times `concurrency` is at most
+   * 10,000. `prefetch` is twice as many by default, up to the same limit.
    */
   readonly batch: { readonly max: number; readonly waitMs?: number | undefined }
 }
@@ -142,9 +142,11 @@ export function readHandlerOptions(
   const { batch, ...others } = options
   if (batch === undefined) return readConsumeOptions(queue, schema, others)
   rejectUnknown('batch', batch, ['max', 'waitMs'])
-  const max = wholeNumber('batch.max', batch.max, 1, limits.prefetchMax)
+  const max = wholeNumber('batch.max', batch?.max, 1, limits.prefetchMax)
   const concurrency = integer('concurrency', others.concurrency, 1, Math.floor(limits.prefetchMax / max))
-  const prefetch = wholeNumber('prefetch', others.prefetch ?? max * concurrency, max, limits.prefetchMax)
+  // The next batches are fetched while the handlers run, so that they are full too.
+  const byDefault = Math.min(2 * max * concurrency, limits.prefetchMax)
+  const prefetch = wholeNumber('prefetch', others.prefetch ?? byDefault, max, limits.prefetchMax)
   const settings = readConsumeOptions(queue, schema, { ...others, prefetch, concurrency: max * concurrency })
   return { ...settings, batch: { max, waitMs: delay('batch.waitMs', batch.waitMs ?? 0), concurrency } }
 }

@@ -37,8 +37,9 @@ export type JobHandler<T = unknown, R = unknown, P = unknown> = (message: JobMes
 export type FlowHandler<T = unknown, R = unknown, P = unknown> = (message: FlowMessage<T, P, R>) => R | PromiseLike<R>
 
 /**
- * Handles a batch of messages. Those that it has not settled itself are acknowledged if it returns, and retried if it
- * throws. To give each its own result or error, return their outcomes in order, as `Promise.allSettled` has them.
+ * Handles a batch of messages. Those that it has not settled itself are acknowledged if it returns. They are retried
+ * if it throws, or returns an array with an error or a rejection. To give a message its own outcome, call its `ack`,
+ * `nack` or `reject`.
  */
 export type BatchHandler<T = unknown, R = unknown, P = unknown> = (messages: FlowMessage<T, P, R>[]) => unknown
 

@@ -161,6 +161,7 @@ export class DeliveryPump {
         delivery.partition = location.partition
         delivery.offset = location.offsetBase + effect.positions[row]!
       }
+      if (effect.neverFailed?.[row]) delivery.neverFailed = true
       const whole =
         deaths === undefined
           ? delivery

@@ -49,6 +49,7 @@ const rowExtras = {
   priority: Number.isInteger,
   partition: Number.isInteger,
   offset: Number.isSafeInteger,
+  neverFailed: (value: unknown) => typeof value === 'boolean',
   exchange: (value: unknown) => typeof value === 'string',
   dispatchTopic: (value: unknown) => typeof value === 'string',
 } as const
@@ -122,13 +123,14 @@ function encodeExtras(
   if (keepsResults) extras.keepsResults = true
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
-    const { deaths, key, priority, exchange, dispatchTopic, partition, offset } = deliveries[row]!
-    if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic ?? offset) === undefined) continue
+    const { deaths, key, priority, exchange, dispatchTopic, partition, offset, neverFailed } = deliveries[row]!
+    if ((deaths ?? key ?? priority ?? exchange ?? dispatchTopic ?? offset ?? neverFailed) === undefined) continue
     if (offset !== undefined) {
       extras.partition = withValue(extras.partition, length, row, partition)
       extras.offset = withValue(extras.offset, length, row, offset)
     }
     if (deaths !== undefined) extras.deaths = withValue(extras.deaths, length, row, deaths)
+    if (neverFailed !== undefined) extras.neverFailed = withValue(extras.neverFailed, length, row, neverFailed)
     if (key !== undefined) extras.key = withValue(extras.key, length, row, key)
     if (priority !== undefined) extras.priority = withValue(extras.priority, length, row, priority)
     if (exchange !== undefined) extras.exchange = withValue(extras.exchange, length, row, exchange)
@@ -192,6 +194,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             priority: valueAt(extras.priority, i),
             partition: valueAt(extras.partition, i),
             offset: valueAt(extras.offset, i),
+            neverFailed: valueAt(extras.neverFailed, i),
             exchange: valueAt(extras.exchange, i),
             dispatchTopic: valueAt(extras.dispatchTopic, i),
           },

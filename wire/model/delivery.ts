@@ -67,6 +67,8 @@ export interface OutgoingDelivery {
   /** The message's partition and offset in its stream. The node sets them only for deliveries of a stream group. */
   partition?: number | undefined
   offset?: number | undefined
+  /** True for a redelivered message that is known never to have failed, such as a postponed one. */
+  neverFailed?: boolean | undefined
   /**
    * The client chooses a handler by topic. If a message came from another queue, its own topic may match no binding of
    * this queue, and the client uses this topic instead. For a message that was in this queue before, this is the topic

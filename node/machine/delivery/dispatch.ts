@@ -274,6 +274,7 @@ export interface Batch {
   readonly deaths: (readonly DeadLetterRecord[])[]
   /** True for the messages that came from another queue. The array has holes for the others. */
   readonly transferred: true[]
+  neverFailed?: true[]
   /** Where the messages are in the stream, if the queue is a stream group. */
   locations: StreamLocation[] | undefined
 }
@@ -426,6 +427,10 @@ function deliver(state: State, batch: Batch, range: MessageRange, counts: Counts
   consumer.open.add(consumer.nextDelivery, held, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
   if (metadata !== undefined) describeRows(batch, metadata, count)
+  if (range.attempts > 0 && !metadata?.failures) {
+    batch.neverFailed ??= []
+    for (let i = 0; i < count; i++) batch.neverFailed[indexes.length + i] = true
+  }
   for (let i = 0; i < count; i++) {
     indexes.push(index)
     positions.push(position + i)
@@ -467,7 +472,7 @@ function count(state: State, queue: Queue, { delivered, redelivered }: Counts): 
 }
 
 export function deliverEffect(to: Attachment, batch: Batch): Deliver {
-  const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred, locations } = batch
+  const { consumer, firstDelivery, indexes, positions, attempts, deaths, transferred, neverFailed, locations } = batch
   const fence = fenceOf(consumer)
   return {
     type: 'deliver',
@@ -479,6 +484,7 @@ export function deliverEffect(to: Attachment, batch: Batch): Deliver {
     attempts,
     ...(deaths.length > 0 && { deaths }),
     ...(transferred.length > 0 && { transferred }),
+    ...(neverFailed && { neverFailed }),
     ...(locations && { locations }),
     ...(fence && { fence }),
   }

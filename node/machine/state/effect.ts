@@ -113,6 +113,8 @@ export type Effect =
       readonly deaths?: readonly (readonly DeadLetterRecord[] | undefined)[]
       /** A sparse array that is true for each delivery whose message came from another queue. */
       readonly transferred?: readonly (true | undefined)[]
+      /** True for a redelivered message that has never failed. It is left out when deliveries are sent again. */
+      readonly neverFailed?: readonly (true | undefined)[]
       /** For each delivery of a stream group, where its message is in the stream. */
       readonly locations?: readonly (StreamLocation | undefined)[]
       /**

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import {
   type MeshError,
   type Message,
@@ -59,29 +60,77 @@ it.each([Error, PermanentError])('only the message that causes a batch to throw 
   expect(await deadBodies()).toEqual([1])
 })
 
-it('each message gets the outcome that the handler returns for it, or sets itself', async () => {
+it('each message gets the outcome that the handler sets for it, and the others are acknowledged', async () => {
   const { mesh, queue, sent, batches, note, deadBodies } = await filled(4, { results: { ttlMs: 60_000 } })
-  const store = async (message: Message<number>) => {
-    if (message.body === 1) throw new PermanentError('bad row')
-    if (message.body === 2 && message.attempt === 1) throw new RetryAfterError(500)
-    return message.body === 3 ? await message.reject() : `stored ${message.body}`
-  }
-  const handler = (messages: Message<number>[]) => {
+  const handler = async (messages: Message<number>[]) => {
     note(messages)
-    return Promise.allSettled(messages.map(store))
+    for (const message of messages.reverse()) {
+      if (message.body === 0) await message.ack({ result: 'stored' })
+      if (message.body === 1) await message.reject({ error: 'bad row' })
+      if (message.body === 2 && message.attempt === 1) await message.nack({ error: 'locked' })
+    }
   }
   await queue.consume(handler, { batch: { max: 4 } })
   await mesh.advance(1_000)
-  expect(batches).toEqual([[0, 1, 2, 3], [2]])
-  expect((await deadBodies()).sort()).toEqual([1, 3])
-  expect([await queue.result(sent[0]!.id!), await queue.result(sent[2]!.id!)]).toEqual(['stored 0', 'stored 2'])
+  expect([batches, await deadBodies()]).toEqual([[[0, 1, 2, 3], [2]], [1]])
+  expect([await queue.result(sent[0]!.id!), await queue.result(sent[3]!.id!)]).toEqual(['stored', undefined])
 })
 
-it('too few outcomes acknowledge nothing', async () => {
+const store = async ({ body }: Message<number>) => (body === 0 ? Promise.reject(new Error('bad row')) : body)
+
+it.each<[string, (messages: Message<number>[]) => unknown, number[]]>([
+  ['outcomes in another order', (messages) => Promise.allSettled(messages.toReversed().map(store)), [0]],
+  ['promises', (messages) => messages.map(store), [0]],
+  ['errors', (messages) => Promise.all(messages.map((each) => store(each).catch((error) => error))), [0]],
+  ['rows that look like outcomes', () => [{ id: 7, status: 'rejected', reason: 'fraud' }], []],
+])('no failure is lost or misplaced if the handler returns %s', async (_, handler, dead) => {
+  const { mesh, queue, deadBodies } = await filled(3, { maxAttempts: 2 })
+  await queue.consume(handler, { batch: { max: 3 }, retry: { initialMs: 0 } })
+  await mesh.advance(10_000)
+  expect(await deadBodies()).toEqual(dead)
+  expect(await queue.stats({ consistent: true })).toMatchObject({ ready: 0, unsettled: 0 })
+})
+
+it('messages that come again without having failed share a batch', async () => {
+  const { mesh, queue, batches, note } = await filled(3)
+  const first = await queue.consume(note, { batch: { max: 4, waitMs: 1_000 } })
+  await mesh.advance(10)
+  await first.close()
+  const handler = (messages: Message<number>[]) => {
+    note(messages)
+    if (batches.length === 1) throw new RetryAfterError(100)
+  }
+  await queue.consume(handler, { batch: { max: 4 } })
+  await mesh.advance(1_000)
+  expect(batches.map(String)).toEqual(['0,1,2', '0,1,2'])
+})
+
+it('messages that arrive one by one while the handler runs form one batch', async () => {
+  const { mesh, queue, send, take, batches, note } = await filled(0)
+  await queue.consume((messages) => take(1_000).then(() => note(messages)), { batch: { max: 4 } })
+  for (let i = 0; i < 13; i++) {
+    await send(i, i + 1)
+    await mesh.advance(10)
+  }
+  await mesh.advance(20_000)
+  expect(batches.map(({ length }) => length)).toEqual([1, 4, 4, 4])
+})
+
+it('a batch starts before leases that are not renewed end', async () => {
   const { mesh, queue, deadBodies } = await filled(2, { maxAttempts: 1 })
-  await queue.consume(() => Promise.allSettled([1]), { batch: { max: 2 } })
-  await mesh.advance(100)
-  expect(await deadBodies()).toHaveLength(2)
+  const aborted: boolean[] = []
+  const options = { batch: { max: 3, waitMs: 5_000 }, visibilityTimeoutMs: 1_000, autoExtend: false } as const
+  await queue.consume((messages) => void aborted.push(...messages.map(({ signal }) => signal.aborted)), options)
+  await mesh.advance(10_000)
+  expect([aborted, await deadBodies()]).toEqual([[false, false], []])
+})
+
+it('a slow schema neither reorders nor splits a batch', async () => {
+  const { mesh, service, take, batches, note } = await filled(4)
+  const schema = z.number().refine((body) => take(body === 0 ? 100 : 10).then(() => true))
+  await service.queue('rows', schema).consume(note, { batch: { max: 10 } })
+  await mesh.advance(1_000)
+  expect(batches).toEqual([[0, 1, 2, 3]])
 })
 
 it('`timeoutMs` ends a batch, and aborts the signal of each message', async () => {
@@ -118,6 +167,7 @@ it('a handler may close its own subscription', async () => {
 
 it.each([
   [{ batch: {} }, 'batch.max'],
+  [{ batch: null }, 'batch.max'],
   [{ batch: 10 }, 'batch'],
   [{ batch: { max: 2, wait: 1 } }, 'wait'],
   [{ batch: { max: 10 }, prefetch: 5 }, 'prefetch'],

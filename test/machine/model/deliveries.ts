@@ -157,6 +157,8 @@ function take(
     if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
       problems.push('the transferred flag is wrong')
     if (!isDeepStrictEqual(effect.locations?.[i], locationOf(message))) problems.push('the offset is wrong')
+    if ((effect.neverFailed?.[i] ?? false) !== (message.attempts > 0 && message.failures === 0))
+      problems.push('the neverFailed flag is wrong')
     const attempt = message.attempts + 1
     if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
     const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs
