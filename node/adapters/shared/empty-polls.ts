@@ -11,7 +11,7 @@ export function looksEmpty(view: SessionView, queue: string): boolean {
   return info?.ready === 0 && !info.exclusive && view.isEmpty(queue) === true && view.needsRenewal(queue) === false
 }
 
-/** Like `looksEmpty`, but takes all into account that the cluster has committed. Rejects with NoQuorum. */
+/** Like `looksEmpty`, but first waits until this node has applied all committed entries. Rejects with NoQuorum. */
 export async function isStillEmpty(
   cluster: AdapterHost['cluster'],
   view: SessionView,

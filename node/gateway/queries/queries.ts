@@ -108,8 +108,8 @@ export class Queries implements QueryHandler {
       }
       if (!applies(row.isSerial)) return ready(read)
       const start = async () => await read()
-      const reading = row.isSmall?.(due, context)
-        ? this.#serial.runSmall(session, start)
+      const reading = row.isSmall
+        ? this.#serial.runSmall(session, start, () => row.isSmall!(due, context))
         : this.#serial.run(session, start)
       reading.then((value) => ready(() => value), fail)
     }

@@ -8,6 +8,7 @@ import type { ClientSession } from '../client-session.ts'
 const BUCKET_WAIT_MS = 50
 /** This many small reads count as one. They share their trips to the disk, and their answers share socket writes. */
 const SMALL_READS_MAX = 32
+const HAS_GROWN = Symbol('has grown')
 
 /** Small reads that wait for their turn. */
 interface Batch {
@@ -40,14 +41,18 @@ export class SerialReads {
     return reading
   }
 
-  /** Like `run`, but runs `read` together with the session's other small reads that are waiting. */
-  async runSmall(session: ClientSession, read: () => Promise<unknown>): Promise<unknown> {
+  /**
+   * Like `run`, but runs `read` together with the session's other small reads that are waiting. `isSmall` is asked again
+   * at its turn, since a value may have grown meanwhile.
+   */
+  async runSmall(session: ClientSession, read: () => Promise<unknown>, isSmall: () => boolean): Promise<unknown> {
+    if (!isSmall()) return await this.run(session, read)
     const waiting = this.#batches.get(session)
     const batch = waiting !== undefined && waiting.reads.length < SMALL_READS_MAX ? waiting : this.#addBatch(session)
-    const count = batch.reads.push(read)
+    const count = batch.reads.push(() => (isSmall() ? read() : Promise.resolve(HAS_GROWN)))
     const outcome = (await batch.outcomes)[count - 1]!
     if (outcome.status === 'rejected') throw outcome.reason
-    return outcome.value
+    return outcome.value === HAS_GROWN ? await this.run(session, read) : outcome.value
   }
 
   #addBatch(session: ClientSession): Batch {

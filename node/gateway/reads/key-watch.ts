@@ -9,7 +9,7 @@ import type { PartitionReader } from './partition-reader.ts'
 type Listener = (isOver: boolean) => void
 
 export interface KeyWait {
-  /** Returns an offset below which nothing that the listener was not told of has been written since it was added. */
+  /** Returns the offset up to which writes have been checked. The listener was called for each of them that concerns it. */
   checkedTo(): number
   cancel(): void
 }

@@ -55,7 +55,7 @@ function afterMatch(pattern: Argument, at: number, byte: number, meter: Meter | 
   return isIn === isNegated ? -1 : Math.min(i + 1, pattern.length)
 }
 
-/** The ASCII characters with which all matches of the pattern begin. */
+/** The bytes with which all matches of the pattern begin. Both are Latin-1 strings. */
 export function literalPrefixOf(pattern: string): string {
-  return /^[^*?[\\\x80-\xff]*/.exec(pattern)![0]
+  return /^(?:[^*?[\\]|\\.)*/s.exec(pattern)![0].replace(/\\(.)/gs, '$1')
 }

@@ -63,10 +63,20 @@ export function isLongName(name: string): boolean {
 }
 
 /**
- * Converts a prefix of Redis keys to a prefix of their names in the cluster. Only the leading part that needs no
- * escapes is used, so the result may match other keys too.
+ * Converts a prefix of Redis keys to a prefix of their names in the cluster. Last bytes whose escapes depend on the rest
+ * of a key are left out, so the result may match other keys too. The prefix may have `limits.nameBytesMax` bytes.
  */
 export function namePrefixOf(prefix: string, database: number): string {
+  const whole = isUtf8(bytesOfLatin1(prefix)) ? prefix : prefix.replace(/[\x80-\xff]+$/, '')
+  const certain = whole.replace(/(?:\.|%[\dA-F]?)+$/i, '')
+  return certain === '' ? '' : nameOfKey(certain, database)
+}
+
+/**
+ * Like `namePrefixOf`, but ends before the first byte that needs an escape. The state machine uses it, since the work
+ * that a script is charged for must not change.
+ */
+export function plainNamePrefixOf(prefix: string, database: number): string {
   const plain = PLAIN_PREFIX.exec(prefix)?.[0] ?? ''
   return database > 0 ? `db${database}.${plain}` : plain
 }

@@ -45,8 +45,10 @@ function addOptions(args: Strings): Strings {
 }
 
 function add(keyspace: Keyspace, args: Strings): Reply {
-  const options = addOptions(args)
-  const first = 2 + options.length
+  const given = addOptions(args)
+  // An option may be repeated any number of times, and the list is searched for each member.
+  const options = given.length > 1 ? [...new Set(given)] : given
+  const first = 2 + given.length
   const count = (args.length - first) / 2
   if (count === 0 || !Number.isInteger(count)) throw syntaxError
   if (options.includes('NX') && options.includes('XX'))

@@ -1,8 +1,10 @@
 /** KEYS, SCAN and patterns of Pub/Sub look only at names with their literal prefix, and still find every match. */
 import { expect, it } from 'vitest'
 import { matchesGlob } from '../../../node/redis-keyspace/base/glob.ts'
+import { nameOfKey, namePrefixOf } from '../../../node/redis-keyspace/base/names.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { fc, runs } from '../../support/property.ts'
 import { redisAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster()
@@ -41,8 +43,21 @@ it('SCAN returns a rare prefix in one call, and a frequent one page by page', as
   await redis.mset(Array.from({ length: 10_001 }, (_, i) => [`user:${i}`, 'x']).flat())
   const [cursor, few] = await redis.scan(0, 'MATCH', 'user:77*')
   expect([cursor, few.length]).toEqual(['0', 111])
+  await redis.mset('user:é#[1] a', 'x', 'user:é#[2] a', 'x')
+  expect(await redis.scan(0, 'MATCH', 'user:é#\\[1\\] *')).toEqual(['0', ['user:é#[1] a']])
+  await redis.del('user:é#[1] a', 'user:é#[2] a')
   const pages = (await redis.scanStream({ match: 'user:*' }).toArray()) as string[][]
   expect([pages.length > 1, pages.flat().length, new Set(pages.flat()).size]).toEqual([true, 10_001, 10_001])
+})
+
+it('The name of a key begins with the name prefix of each of its prefixes', () => {
+  const part = fc.constantFrom(...'a.%41f *#\xc3\xa9\xc2\xa0\xe2\x80\xff', 'db3', 'db3.', 'a.'.repeat(9))
+  const property = fc.property(fc.array(part, { maxLength: 12 }), fc.constantFrom(0, 3), (parts, database) => {
+    const key = parts.join('')
+    const prefixes = Array.from(key, (_, i) => namePrefixOf(key.slice(0, i + 1), database))
+    return prefixes.every((prefix) => nameOfKey(key, database).startsWith(prefix))
+  })
+  fc.assert(property, { numRuns: runs(5_000) })
 })
 
 it('A pattern gets the messages of channels with special bytes, until it is removed', async () => {

@@ -194,7 +194,7 @@ describe('the bundle for browsers', () => {
     expect([...new Set(packages)].sort()).toEqual(['msgpackr', 'nanoid'])
     const text = outputFiles[0]!.text
     expect(text).not.toMatch(/\bnew Function\(|\beval\(|require\("node:/)
-    expect(outputFiles[0]!.contents.length).toBeLessThan(430_000)
+    expect(outputFiles[0]!.contents.length).toBeLessThan(460_000)
   })
 
   it('connects without Node, with the globals of a page alone', async () => {

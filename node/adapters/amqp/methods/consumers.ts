@@ -196,7 +196,7 @@ export class Consumers {
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }
 
-  /** Answers a poll without a log entry. If the result is false, the log must decide. It also outlasts an election. */
+  /** Answers a poll without a log entry. False leaves the answer to the log, which can also wait for a new leader. */
   async #isEmpty(name: string): Promise<boolean> {
     const { cluster, pendingWrites } = this.#services
     // A connection that has just written often polls for the result, and the log gives it that in one round.

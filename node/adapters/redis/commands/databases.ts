@@ -39,9 +39,8 @@ function filterOf(bytes: Buffer | undefined, database: number) {
   if (bytes !== undefined && bytes.length > limits.nameBytesMax)
     throw refusal(`a pattern may have ${limits.nameBytesMax} bytes`)
   const pattern = bytes === undefined ? '*' : latin1Of(bytes)
-  const literal = literalPrefixOf(pattern)
   return {
-    prefix: literal === '' ? '' : namePrefixOf(literal, database),
+    prefix: namePrefixOf(literalPrefixOf(pattern), database),
     matchingKey(name: string): string | undefined {
       const key = keyTextOf(name, database)
       return key !== undefined && matchesGlob(pattern, key) ? key : undefined

@@ -87,7 +87,7 @@ export class Subscriptions {
       name: isPattern ? GLOB + text : channelOf(own),
       user,
       matches: isPattern ? (channel) => matchesGlob(text, textOfName(channel)) : undefined,
-      prefix: isPattern ? literalPrefixOf(text) : undefined,
+      prefix: isPattern ? /^[^\x80-\xff]*/.exec(literalPrefixOf(text))![0] : undefined,
       deliver(channel, message) {
         if (!subscriber.may(channel)) return false
         const names = isPattern ? [own, bytesOfName(channel)] : [own]

@@ -65,7 +65,7 @@ export class Router {
   #forced: ReadonlySet<string>
   /** The facts from the replica on which this router's decisions rely. Each function tells whether one still holds. */
   readonly #assumptions: (() => boolean)[] = []
-  /** The same for the forms of keys: each name is followed by its form. */
+  /** The forms of keys on which the decisions rely, as a flat list: each name is followed by its form. */
   readonly #forms: string[] = []
   /**
    * The keys that earlier requests of the pipeline access in the log instead of in memory. Later requests access these
@@ -101,7 +101,7 @@ export class Router {
     }
   }
 
-  /** `args` may be the request's arguments as strings. The state machine then finds their hashes computed. */
+  /** `args` may be the request's arguments as strings. V8 caches their hashes, which speeds up the later read. */
   isResident(request: Request, isTransaction: boolean, args: readonly Argument[] = request.args): boolean {
     const { resident, isResidentOnly, valueAt } = request.command as PlannedCommand
     if (resident === undefined || this.#connection.services.host.publicFacts.version < firstVersionOf(resident))

@@ -18,7 +18,7 @@ import {
   OverBudget,
   STEP_UNITS,
 } from '../../../redis-keyspace/base/meter.ts'
-import { channelOf, keyTextOf, nameOfKey, namePrefixOf } from '../../../redis-keyspace/base/names.ts'
+import { channelOf, keyTextOf, nameOfKey, plainNamePrefixOf } from '../../../redis-keyspace/base/names.ts'
 import { Aggregate, ErrorReply, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { Keyspace, KeyspaceCommand } from '../../../redis-keyspace/keyspace.ts'
 import { findCommand, keysOf } from '../../../redis-keyspace/table.ts'
@@ -475,7 +475,7 @@ export class TransactionKeyspace implements Keyspace {
     this.#checkListing()
     const { database } = this.#command!
     return this.#visibleKeys(
-      namesWithPrefix(this.#state, database, namePrefixOf(prefix, database), this.meter, this.drafts),
+      namesWithPrefix(this.#state, database, plainNamePrefixOf(prefix, database), this.meter, this.drafts),
     )
   }
 
