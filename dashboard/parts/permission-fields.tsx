@@ -1,6 +1,8 @@
 /** The form fields for the permissions (`rights`) of a user. */
 import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
 import type { UserRights } from '../../client/browser.ts'
+import { placeholderWarnings } from '../../wire/model/permissions/placeholders.ts'
 
 type Permission = keyof UserRights
 
@@ -58,6 +60,7 @@ interface PatternFieldProps {
 
 /** An input field for a list of patterns, separated by spaces. `patternsFrom` reads its value. */
 export function PatternField({ name, value, children }: PatternFieldProps) {
+  const [warnings, setWarnings] = useState<string[]>([])
   return (
     <label>
       {children}
@@ -68,7 +71,11 @@ export function PatternField({ name, value, children }: PatternFieldProps) {
         autocapitalize="none"
         spellcheck={false}
         defaultValue={textOf(value)}
+        onInput={({ currentTarget }) =>
+          setWarnings(placeholderWarnings({ rights: { read: currentTarget.value.split(/\s+/) } }))
+        }
       />
+      {warnings.length > 0 && <span role="status">Warning: {warnings[0]}.</span>}
     </label>
   )
 }
