@@ -4,6 +4,7 @@ import type { StreamGap } from '../../client/index.ts'
 import { StreamReads } from '../../node/gateway/reads/stream-reads.ts'
 import { TOMBSTONES_EXTRA } from '../../node/machine/base/constants.ts'
 import { SCAN_ROWS_MAX } from '../../node/machine/queries/streams/rows.ts'
+import { INDEXED_ROWS_MAX } from '../../node/machine/stream/sorted-keys.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 
@@ -51,6 +52,26 @@ it('The watcher of one key gets its value, or learns that it has none, without a
     expect(values).toEqual(expected)
     expect(reads).toHaveBeenCalledTimes(1)
   }
+})
+
+it('A prefix is found without a search of the other keys, also after changes while its index is built', async () => {
+  const { client } = await start()
+  const store = client.store('s')
+  await store.declare()
+  for (const key of ['a.old', 'a.gone', 'a.same', 'a', 'b']) await store.set(key, 1)
+  await Promise.all(Array.from({ length: SCAN_ROWS_MAX + 1 }, (_, i) => store.set(`k${i}`, i)))
+  expect(await store.keys('a.')).toEqual(['a.gone', 'a.old', 'a.same'])
+  await Promise.all([store.delete('a.gone'), store.set('a.old', 2), store.set('a.new', 3)])
+  for (let i = 0; i < SCAN_ROWS_MAX / INDEXED_ROWS_MAX; i++) await store.keys('b')
+  const [reads, listings] = [vi.spyOn(StreamReads.prototype, 'read'), vi.spyOn(StreamReads.prototype, 'store')]
+  onTestFinished(() => void vi.restoreAllMocks())
+  expect(await store.keys('a.')).toEqual(['a.new', 'a.old', 'a.same'])
+  expect(listings).toHaveBeenCalledTimes(1)
+  const [current, values] = [new AbortController(), [] as unknown[]]
+  const options = { signal: current.signal, onCurrent: () => current.abort() }
+  for await (const { key, value } of store.watch({ prefix: 'a.' }, options)) values.push(`${key} ${value}`)
+  expect(values).toEqual(['a.same 1', 'a.old 2', 'a.new 3'])
+  expect(reads).toHaveBeenCalledTimes(1)
 })
 
 it.each([

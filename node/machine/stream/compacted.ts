@@ -16,6 +16,7 @@ import { Heap } from '../base/heap.ts'
 import type { CompactedMessage, CompactedRow } from './compacted-row.ts'
 import { isHidden, type KeyDirectory } from './key-directory.ts'
 import { OffsetList } from './offset-list.ts'
+import { SortedKeys } from './sorted-keys.ts'
 import type { ValueUsage } from './value-usage.ts'
 
 export type { CompactedMessage, CompactedRow }
@@ -82,6 +83,7 @@ export class CompactedMessages {
   /** The tombstones of the keys that are currently deleted, oldest first. */
   readonly #tombstones = new Heap<CompactedRow>(slots, (a, b) => a.offset < b.offset)
   readonly #pending = new Deque<CompactedRow>()
+  #sortedKeys: SortedKeys | undefined
   #bytes = 0
   #valueBytes = 0
   #characters = 0
@@ -150,6 +152,13 @@ export class CompactedMessages {
     return this.#byKey.get(key)
   }
 
+  /** Like `newestOf`, for all keys with the prefix, by offset. Undefined if the caller must search all rows instead. */
+  newestWithPrefix(prefix: string, most: number): CompactedRow[] | undefined {
+    if (prefix === '') return undefined
+    this.#sortedKeys ??= new SortedKeys(this.rows, this.#byKey)
+    return this.#sortedKeys.rowsWithPrefix(prefix, most)
+  }
+
   getVisible(key: string): CompactedRow | undefined {
     return unlessTombstone(this.#byKey.get(key))
   }
@@ -186,6 +195,7 @@ export class CompactedMessages {
     if (previous === undefined) this.#characters += row.key.length
     else this.#replace(previous, row)
     newest.set(row.key, row)
+    if (previous === undefined && newest === this.#byKey) this.#sortedKeys?.add(row.key)
     if (row.isTombstone) return this.#tombstones.put(row)
     this.#valueCharacters += row.key.length
     if (row.expiresMs < NEVER) this.expiring.put(row)
@@ -198,7 +208,10 @@ export class CompactedMessages {
       this.#uncount(row)
       this.#newestLike(row).delete(row.key)
       this.#characters -= row.key.length
-      if (!isHidden(row.value)) this.completeFrom = Math.max(this.completeFrom, row.offset + 1)
+      if (!isHidden(row.value)) {
+        this.completeFrom = Math.max(this.completeFrom, row.offset + 1)
+        this.#sortedKeys?.delete(row.key)
+      }
     }
     this.#remove(row)
     while (this.#replaced.first !== undefined && this.#replaced.first.removal < NEVER) this.#replaced.shift()

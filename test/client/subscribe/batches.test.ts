@@ -116,6 +116,16 @@ it('messages that arrive one by one while the handler runs form one batch', asyn
   expect(batches.map(({ length }) => length)).toEqual([1, 4, 4, 4])
 })
 
+it('a hung handler takes no further messages, so none of them fails', async () => {
+  const { mesh, queue, caller, send, batches, note, deadBodies } = await filled(1, { maxAttempts: 1 })
+  await queue.consume(never, { batch: { max: 10 }, visibilityTimeoutMs: 1_000, autoExtend: false })
+  await mesh.advance(10)
+  await send(1, 4)
+  await caller.queue<number>('rows').consume(note, { batch: { max: 10 } })
+  await mesh.advance(20_000)
+  expect([batches.flat().sort(), await deadBodies()]).toEqual([[1, 2, 3], [0]])
+})
+
 it('a batch starts before leases that are not renewed end', async () => {
   const { mesh, queue, deadBodies } = await filled(2, { maxAttempts: 1 })
   const aborted: boolean[] = []

@@ -47,11 +47,16 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const all = { partition, offset: from, end: Math.max(from, stable) }
   const wanted =
     key !== undefined && stream.kind === 'store' ? narrowed(all, compacted!.newestOf(key), snapshotEnd) : all
-  const { ranges, end: reached } = planRows(partitions[partition]!, wanted, bytesMax, countMax, (row) => {
+  const newest =
+    from < snapshotEnd && stream.kind === 'store' ? compacted!.newestWithPrefix(prefix, KEYS_MAX) : undefined
+  // Older rows are outdated, unless their key was written again after the reader began.
+  const only = newest?.every(({ offset }) => offset < snapshotEnd) ? newest : undefined
+  const readAs = (row: CompactedRow) => {
     const isOutdated = row.replacedBy < snapshotEnd || (row.isTombstone && row.offset < snapshotEnd)
     if (isOutdated || (key === undefined ? !row.key.startsWith(prefix) : row.key !== key)) return undefined
     return partitions[partition]!.isAborted(row.offset) ? undefined : row.isTombstone ? 'tombstone' : 'message'
-  })
+  }
+  const { ranges, end: reached } = planRows(partitions[partition]!, wanted, bytesMax, countMax, readAs, only)
   const end = reached === wanted.end ? all.end : reached
   const isAtEnd = end === all.end && unread.length <= 1
   return { offsets: offsets.with(partition, ranges[0]?.offset ?? end), searched: { partition, end, isAtEnd }, ranges }
@@ -154,7 +159,8 @@ export class StoreView {
   keys(prefix: string, from: number): StoreKeys {
     const keys: string[] = []
     let scanned = 0
-    for (const row of this.rows.from(from)) {
+    const newest = this.#messages.newestWithPrefix(prefix, KEYS_MAX)
+    for (const row of newest?.filter(({ offset }) => offset >= from) ?? this.rows.from(from)) {
       if (++scanned > SCAN_ROWS_MAX || keys.length === KEYS_MAX) return { keys, next: row.offset }
       const isValue =
         row.replacedBy === Number.POSITIVE_INFINITY &&

@@ -33,7 +33,7 @@ export interface Wanted {
 /**
  * Plans a read of a compacted partition, and returns the log positions of the messages. `readAs` decides whether a row
  * is read as a message, read as a tombstone, or skipped. The returned `end` is the offset that the plan has reached,
- * which is lower than `wanted.end` if a limit stopped it.
+ * which is lower than `wanted.end` if a limit stopped it. `only` lists the rows to look at, if the caller knows them.
  */
 export function planRows(
   source: Partition,
@@ -41,12 +41,14 @@ export function planRows(
   bytesMax: number,
   countMax: number,
   readAs: (row: CompactedRow) => 'message' | 'tombstone' | undefined,
+  only?: readonly CompactedRow[],
 ): { readonly ranges: readonly PlannedRange[]; readonly end: number } {
   const { partition } = wanted
   const { rows, first } = source.compacted ?? { rows: source.unmigrated!, first: source.first }
   const ranges: PlannedRange[] = []
   let [bytes, scanned] = [0, 0]
-  for (const row of rows.from(Math.max(first, wanted.offset))) {
+  const from = Math.max(first, wanted.offset)
+  for (const row of only?.filter(({ offset }) => offset >= from) ?? rows.from(from)) {
     const { offset, index, position, key, wallMs, value } = row
     if (offset >= wanted.end) break
     if (bytes >= bytesMax || ranges.length >= countMax || ++scanned > SCAN_ROWS_MAX) return { ranges, end: offset }
