@@ -134,7 +134,7 @@ describe('a login', () => {
     // Kafka trims only what it has used.
     const operator = await wireClientOf(secured())
     expect(await operator.logIn('any', 'node-token-0123456789')).toBe(0)
-    await operator.call('Metadata', { topics: [{ name: 'closed' }], allowAutoTopicCreation: true })
+    expect((await operator.produce('closed', ['a'])).errorCode).toBe(0)
     const deleted = await client.call('DeleteRecords', { topics: [{ name: 'closed', partitions: [{ offset: -1 }] }] })
     expect(deleted.topics[0]!.partitions[0]!.errorCode).toBe(0)
 
