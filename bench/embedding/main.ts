@@ -73,7 +73,7 @@ async function measureOneNode(): Promise<void> {
 
 async function measureThreeServices(): Promise<void> {
   const embedded = [await embed('inline', 3), await embed('thread', 3)]
-  const options = { directory, port: port + 2 * PORTS, programs: split(flags.programs) }
+  const options = { directory, nodes: 3, port: port + 2 * PORTS, programs: split(flags.programs) }
   const broker = await findPeer('nats', options as Partial<BenchOptions> as BenchOptions)?.()
   try {
     const setups = [...embedded]
@@ -94,10 +94,9 @@ async function measureThreeServices(): Promise<void> {
   } finally {
     await broker?.stop()
   }
-  await interleave(IDLE, embedded, ([, publisher]) => publisher!('medianConfirmMs', ms))
-  await interleave(BUSY, embedded, async ([leader, publisher]) => {
+  await interleave([IDLE, BUSY], embedded, async ([leader, publisher], row) => {
     if (!(await leader!('isLeader'))) throw new Error('the leader has changed: the machine is too busy')
-    await leader!('setBusy', true)
+    await leader!('setBusy', row === BUSY)
     const confirmMs = await publisher!('medianConfirmMs', ms)
     await leader!('setBusy', false)
     return confirmMs
@@ -137,14 +136,16 @@ async function endServices(): Promise<void> {
 
 /** The first round is a warm-up. */
 async function interleave(
-  row: string,
+  names: string | readonly string[],
   setups: readonly Setup[],
-  measure: (services: readonly Service[]) => Promise<number>,
+  measure: (services: readonly Service[], row: string) => Promise<number>,
 ): Promise<void> {
   for (let round = 0; round <= reps; round++) {
     for (const { mode, services } of round % 2 === 0 ? setups : setups.toReversed()) {
-      const figure = await measure(services)
-      if (round > 0) note(row, mode, figure)
+      for (const row of [names].flat()) {
+        const figure = await measure(services, row)
+        if (round > 0) note(row, mode, figure)
+      }
     }
   }
 }
@@ -159,13 +160,15 @@ function runsOf(row: string, mode: Setup['mode']): number[] {
 }
 
 function report(): void {
-  const ofThread = (row: string) => median(runsOf(row, 'thread'))
   const comparison = (row: string) => {
-    const against = (other: number, name: string) => `${formatFigure(ofThread(row) / other)} × ${name}`
-    if (row === MEMORY) return `${formatFigure(ofThread(row) - median(runsOf(row, 'inline')))} MiB more`
-    if (row === BUSY) return against(ofThread(IDLE), 'idle')
+    const ofThread = runsOf(row, 'thread')
+    // The machine's speed drifts, so each run is compared with that of the same round.
+    const against = (others: readonly number[], name: string) =>
+      `${formatRuns(ofThread.map((figure, round) => figure / others[round]!))} × ${name}`
+    if (row === MEMORY) return `${formatFigure(median(ofThread) - median(runsOf(row, 'inline')))} MiB more`
+    if (row === BUSY) return against(runsOf(IDLE, 'thread'), 'idle')
     const other = runsOf(row, 'NATS').length > 0 ? 'NATS' : 'inline'
-    return against(median(runsOf(row, other)), other)
+    return against(runsOf(row, other), other)
   }
   const modes = [...EMBEDDED, 'NATS'] as const
   const lines = rows.map((row) => [row, ...modes.map((mode) => formatRuns(runsOf(row, mode))), comparison(row)])
