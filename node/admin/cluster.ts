@@ -20,7 +20,7 @@ import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { parseJson } from '../../wire/guards.ts'
 import { isDialable, MEMBER_URL_FORM, parseMemberUrl } from '../config/address.ts'
-import type { MembershipOperation, OperationAnswer } from '../members/membership-operations.ts'
+import type { MembershipOperation, OperationAnswer } from '../members/operation.ts'
 import { sendError, sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
 

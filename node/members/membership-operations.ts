@@ -27,34 +27,12 @@ import type { CallResult } from '../peers/member-calls.ts'
 import { type AddressBook, hasAddresses } from './address-book.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
 import { successorOf } from './member-replacer.ts'
+import type { MembershipOperation, OperationAnswer } from './operation.ts'
 
 /** Poll interval for the progress of a change, milliseconds. */
 const POLL_MS = 20
 /** How often the leader dials a node that is to be added, and does not answer yet. Milliseconds. */
 const DIAL_MS = 250
-
-export type MembershipOperation =
-  /**
-   * Adds a learner. With `promote` it becomes a voter as soon as it has caught up. If the node at `url` is a member, its
-   * address is changed instead.
-   */
-  | {
-      readonly what: 'add'
-      readonly id: string
-      readonly url?: string | undefined
-      readonly promote: boolean
-      readonly timeoutMs: number
-    }
-  | { readonly what: 'promote'; readonly id: string; readonly timeoutMs: number }
-  /** Removes a member. With `acceptLoss`, it is removed even while another member is missing pages of a stream. */
-  | { readonly what: 'remove'; readonly id: string; readonly acceptLoss?: boolean; readonly timeoutMs: number }
-  /**
-   * Upgrades to the newest machine version of the leader's release, without the usual wait of an hour. It fails unless
-   * all members are reachable and allow that version.
-   */
-  | { readonly what: 'upgrade'; readonly timeoutMs: number }
-  /** Transfers leadership to the node with that id, or to the most up-to-date one. */
-  | { readonly what: 'transfer'; readonly to: string | undefined; readonly timeoutMs: number }
 
 type Addition = Extract<MembershipOperation, { what: 'add' }>
 
@@ -67,17 +45,6 @@ export function soleFounderProblem(id: string): string {
     `directory: restart '${id}' with the option join, set to the URL of another node`
   )
 }
-
-export type OperationAnswer =
-  /** The operation has succeeded. The ids are those of the members and the leader after it. */
-  | {
-      readonly done: true
-      readonly voters: readonly string[]
-      readonly learners: readonly string[]
-      readonly leader: string | undefined
-    }
-  /** Nothing was done, because this node is not the leader. The caller should ask `leader`. */
-  | { readonly done: false; readonly leader: string | undefined }
 
 export interface MembershipOperationsOptions {
   readonly clock: Clock

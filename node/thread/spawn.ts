@@ -62,10 +62,10 @@ function missing(file: string): MeshError {
 
 /**
  * A thread would run the service's `--require` and `--import` modules again, which may open ports or trace the node's own
- * traffic. Yarn's Plug'n'Play is the exception, since no package can be loaded without its preload.
+ * traffic. Yarn's Plug'n'Play is the exception, since no package can be loaded without its preload. So is Deno, which refuses these flags.
  */
 function withoutPreloads(): WorkerOptions {
-  if (process.versions.pnp !== undefined) return {}
+  if ((process.versions.pnp ?? process.versions.deno) !== undefined) return {}
   const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ').match(INHERITED_FLAGS) ?? []
   // The node's use of `vm.measureMemory` does not concern the service.
   const options = [...flags, '--disable-warning=ExperimentalWarning'].join(' ')

@@ -5,7 +5,7 @@ import { type ClusterControl, createAdminHandler } from '../../node/admin/index.
 import type { AdminSource } from '../../node/admin/source.ts'
 import { Access } from '../../node/auth/access.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
-import type { MembershipOperation, OperationAnswer } from '../../node/members/membership-operations.ts'
+import type { MembershipOperation, OperationAnswer } from '../../node/members/operation.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { eventually } from '../support/eventually.ts'
 

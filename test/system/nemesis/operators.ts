@@ -1,6 +1,6 @@
 /** Simulated operators, who remove and add members and transfer leadership. */
 import type { NodeCore } from '../../../node/core/core.ts'
-import type { MembershipOperation } from '../../../node/members/membership-operations.ts'
+import type { MembershipOperation } from '../../../node/members/operation.ts'
 import type { Undo } from '../../simulation/fault-target.ts'
 import type { SimulatedNode } from '../node.ts'
 import { isMeshError } from '../program.ts'
