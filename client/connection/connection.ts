@@ -177,6 +177,10 @@ export class Connection {
   }
 
   /** True if `send` keeps no reference to a large frame, so that the caller may reuse its buffer (see `Socket`). */
+  get isInProcess(): boolean {
+    return this.#socket?.isInProcess ?? false
+  }
+
   get copiesLargeFrames(): boolean {
     return this.#socket?.copiesLargeFrames ?? false
   }

@@ -35,6 +35,8 @@ export interface SessionContext {
    */
   scheduleFlush(isUrgent?: boolean): number
   sendNow(): void
+  /** Call it after queuing a publish of this size. It may send the waiting calls before the end of the turn. */
+  queued(bytes: number): void
   /** `isPaced` is true for a call that may have waited for the quotas on rates. */
   problem(isPaced?: boolean): Problem
   command(command: ControlCommand, timeoutMs: number, onResult?: OnResult, signal?: AbortSignal): Promise<Result>
