@@ -33,7 +33,7 @@ function valueFor(key: number, version: number): string {
 
 async function write(kafka: WireClient, keys: number, step: number, version: number): Promise<void> {
   let previous: ReturnType<WireClient['produce']> | undefined
-  for (let key = 0; key < keys; ) {
+  for (let key = 0; key < keys;) {
     const records = []
     for (; key < keys && records.length < BATCH_RECORDS; key += step)
       records.push({ key: `customer-${key}`, value: valueFor(key, version) })
@@ -106,7 +106,7 @@ async function measure({ client, cluster }: Bench, keys: number) {
 /** Reads the whole topic, which must have the last version of each key, and nothing else. */
 async function verify(kafka: WireClient, keys: number, end: number): Promise<void> {
   const isSeen = new Uint8Array(keys)
-  for (let offset = 0; offset < end; ) {
+  for (let offset = 0; offset < end;) {
     const page = await kafka.fetch(TOPIC, offset)
     requireSuccess('Fetch', [page])
     for (const { key, value } of page.records) {

@@ -2,7 +2,7 @@
 #
 #     docker build --file deploy/Dockerfile --tag meshmq .
 
-FROM node:24-trixie-slim AS build
+FROM node:26-trixie-slim AS build
 WORKDIR /source
 COPY . .
 # The packages with native parts bring them along, so no install script has to run.
@@ -17,7 +17,7 @@ RUN tar --extract --gzip --strip-components=1 --file /tmp/meshmq-*.tgz \
  && mkdir /opt/meshmq/bin \
  && ln --symbolic "$PWD/dist/bin/meshmq.js" /opt/meshmq/bin/meshmq
 
-FROM node:24-trixie-slim
+FROM node:26-trixie-slim
 COPY --from=build /opt/meshmq /opt/meshmq
 ENV PATH=/opt/meshmq/bin:$PATH
 # Commands that run in the container connect to its own node.

@@ -29,7 +29,7 @@ export async function bundleCommand(folder) {
     chunkNames: '[name]-[hash]',
     platform: 'node',
     format: 'esm',
-    target: 'node20.19',
+    target: 'node26',
     external,
     // The package's `main` is a UMD module, whose calls of `require` esbuild cannot follow.
     alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },

@@ -36,7 +36,7 @@ function convert(entryPoints, folder, options) {
     bundle: true,
     platform: 'node',
     format: 'cjs',
-    target: 'node20.19',
+    target: 'node26',
     // Jest rejects `import()` unless Node runs with an experimental flag.
     supported: { 'dynamic-import': false },
     // The source passes this only to `createRequire`, which also takes a path.

@@ -31,7 +31,7 @@ export async function bundleLibrary(folder) {
     splitting: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20.19',
+    target: 'node26',
     // The SDK's chunks contain no other package, so that a user's bundle needs no license notice from this one.
     external: [...external, 'nanoid'],
     plugins: [requireBuiltins, keepOpenTelemetry, keepClassNames],

@@ -19,7 +19,7 @@ const compiled = mkdtempSync(path.join(root, 'data/examples-'))
 
 try {
   const entryPoints = examples.map((file) => path.join(root, 'examples', file))
-  await build({ entryPoints, outdir: compiled, format: 'esm', target: 'node20', sourcemap: 'inline' })
+  await build({ entryPoints, outdir: compiled, format: 'esm', target: 'node26', sourcemap: 'inline' })
   await runChecks([
     ['there are examples', () => expect(examples.length > 0, 'examples/ is empty')],
     ...examples.map((file) => [`examples/${file}`, () => runExample(file)]),
@@ -29,9 +29,7 @@ try {
 }
 
 async function runExample(file) {
-  // On Node 20 the AWS SDK warns that its later releases need Node 22.
-  const env = { AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true' }
-  const options = { timeoutMs: SECONDS_MAX * 1000, env }
+  const options = { timeoutMs: SECONDS_MAX * 1000 }
   const program = path.join(compiled, file.replace(/\.ts$/, '.js'))
   const { code, stdout, stderr } = await run(process.execPath, ['--enable-source-maps', program], options)
   const output = `${stdout}${stderr}`

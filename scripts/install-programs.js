@@ -15,7 +15,7 @@
  * | `kubernetes` | `npm run test:programs`                  | Helm, etcd and Kubernetes's API server, likewise        |
  * | `identity` | `npm run test:identity`                    | Keycloak 26.7 by mvn, oauth2-proxy, and their clients   |
  * | `postgres` | `npm run test:outbox`                      | Debian's PostgreSQL, by apt-get                         |
- * | `node`     | `npm run test:other-node`                  | Node 24 (on Node 24: 20.19) from conda-forge, likewise  |
+ * | `node`     | `npm run test:other-node`                  | Node 24 from conda-forge, likewise                      |
  * | `windows`  | `node scripts/check-wine.js`               | Wine by apt-get, and Node 20 for Windows by micromamba  |
  */
 import { spawnSync } from 'node:child_process'
@@ -85,8 +85,8 @@ const OAUTH2_PROXY_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.
 const PYTHON_CLIENTS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/identity-clients-1')
 /** test/outbox/postgres.ts runs a release in this folder. */
 const POSTGRES_FOLDER = '/usr/lib/postgresql'
-/** The recommended version of Node, or the oldest supported one for a developer who runs the recommended one. */
-const OTHER_NODE = process.versions.node.startsWith('24.') ? '20.19' : '24.16'
+/** The previous release recommends this Node, so in a rolling upgrade its Lua scripts must give the same results. */
+const OTHER_NODE = '24.16'
 /** The script `test:other-node` runs the Node in this folder. */
 const OTHER_NODE_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/other-node')
 /** scripts/check-wine.js runs the Node in this folder. */
@@ -144,7 +144,7 @@ function buildAsynq() {
     stdio: ['ignore', 'inherit', 'inherit'],
   })
   if (status === 0) return
-  exit(`go has not built the program for Asynq: ${error?.message ?? `exit code ${status}`}. Install Go 1.24 or later.`)
+  exit(`go has not built the program for Asynq: ${error?.message ?? `exit code ${status}`}. Install Go 1.27 or later.`)
 }
 
 function installRabbitmq() {

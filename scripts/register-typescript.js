@@ -1,6 +1,7 @@
 /** After the import of this file, Node can load TypeScript files (typescript-hooks.js). */
-import { register } from 'node:module'
+import { registerHooks } from 'node:module'
 // The sources import a generated module.
 import './lua/generate.js'
+import { load, resolve } from './typescript-hooks.js'
 
-register('./typescript-hooks.js', import.meta.url)
+registerHooks({ load, resolve })

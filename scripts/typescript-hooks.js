@@ -8,16 +8,18 @@ import { createRequire } from 'node:module'
 import path from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
+import { threadId } from 'node:worker_threads'
 
 const options = {
   loader: 'ts',
   format: 'esm',
-  target: 'node20',
+  target: 'node26',
   sourcemap: 'inline',
   sourcesContent: false,
   tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },
 }
-const compiler = JSON.stringify([createRequire(import.meta.url)('esbuild/package.json').version, options])
+const require = createRequire(import.meta.url)
+const compiler = JSON.stringify([require('esbuild/package.json').version, options])
 /** Has one file for each source file: the hash of the compiler and the source text, followed by the code. */
 const cache = path.resolve(import.meta.dirname, '../node_modules/.cache/meshmq-typescript')
 
@@ -34,21 +36,20 @@ export function resolve(specifier, context, nextResolve) {
   return { url: url.href + (/\?copy=\d+$/.exec(context.parentURL)?.[0] ?? ''), shortCircuit: true }
 }
 
-export async function load(url, context, nextLoad) {
+export function load(url, context, nextLoad) {
   if (!url.startsWith('file:') || !new URL(url).pathname.endsWith('.ts')) return nextLoad(url, context)
-  return { format: 'module', source: await compile(fileURLToPath(url)), shortCircuit: true }
+  return { format: 'module', source: compile(fileURLToPath(url)), shortCircuit: true }
 }
 
-async function compile(file) {
+function compile(file) {
   const text = readFileSync(file, 'utf8')
   const hash = hashOf(compiler + text)
   const cacheFile = path.join(cache, hashOf(file))
   const cached = existsSync(cacheFile) ? readFileSync(cacheFile, 'utf8') : ''
   if (cached.startsWith(hash)) return cached.slice(hash.length)
-  const { transform } = await import('esbuild')
-  const { code } = await transform(text, { ...options, sourcefile: file })
+  const { code } = require('esbuild').transformSync(text, { ...options, sourcefile: file })
   // The rename ensures that other processes never read a partial file.
-  const temporary = `${cacheFile}.${process.pid}`
+  const temporary = `${cacheFile}.${process.pid}.${threadId}`
   mkdirSync(cache, { recursive: true })
   writeFileSync(temporary, hash + code)
   try {

@@ -22,6 +22,7 @@ import {
 } from './tidy/documents.ts'
 import { checkPurity } from './tidy/purity.ts'
 import {
+  checkAwaitedProperties,
   checkDeadExports,
   checkDeadFiles,
   checkDefaultExports,
@@ -45,7 +46,7 @@ const entryPoints = packageEntryPoints()
  * pools of the simulators and of jepsen-lite, by the benchmarks, or by Node as module hooks.
  */
 const startedElsewhere =
-  /^(bench\/(embedding\/service|guard\/worker|node-memory\/node)\.ts$|scripts\/typescript-hooks\.js$|examples\/|test\/cli\/command-runner\.js$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/(sim|system|system\/protocols|system\/operator)\/worker\.ts$|test\/jepsen\/workers\/fake-workloads\.ts$)/
+  /^(bench\/(embedding\/service|guard\/worker|node-memory\/node)\.ts$|examples\/|test\/cli\/command-runner\.js$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/(sim|system|system\/protocols|system\/operator)\/worker\.ts$|test\/jepsen\/workers\/fake-workloads\.ts$)/
 /** Files of the package that the product starts as processes, or loads into them or into browsers, by name. */
 const startedByProduct = [
   'dashboard/main.tsx',
@@ -134,6 +135,7 @@ describe('every source file', () => {
 
   it('runs its property tests with the fixed seed', () => {
     expect(checkPropertySeed(sources)).toEqual([])
+    expect(checkAwaitedProperties(sources)).toEqual([])
   })
 
   it('is used: product files by an entry point of the package, all others by a test or a main program', () => {

@@ -42,7 +42,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: '20.19'
+          node-version: '26'
       - uses: mamba-org/setup-micromamba@v2
       - if: matrix.arguments != ''
         uses: actions/setup-go@v5

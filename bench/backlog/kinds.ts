@@ -83,7 +83,7 @@ export function consumeAll(
 ): number {
   const consume = { type: 'consume', queue, prefetch: PREFETCH, visibilityTimeoutMs: HOUR_MS } as const
   let consumed = 0
-  for (const effects = turns.run(() => driver.control(consume)); effects.length > 0; ) {
+  for (const effects = turns.run(() => driver.control(consume)); effects.length > 0;) {
     const effect = effects.shift()!
     if (effect.type !== 'deliver') continue
     consumed += effect.indexes.length

@@ -13,7 +13,7 @@ export interface Memory {
  * still refer to.
  */
 export async function liveMemory(): Promise<Memory> {
-  for (let least = { heap: Number.POSITIVE_INFINITY, buffers: 0 }; ; ) {
+  for (let least = { heap: Number.POSITIVE_INFINITY, buffers: 0 }; ;) {
     await setImmediate()
     globalThis.gc!()
     const { heapUsed: heap, arrayBuffers: buffers } = process.memoryUsage()

@@ -53,7 +53,7 @@ class RedisClient implements BrokerClient {
   /** Asks for the next page while it passes on the current one, as meshmq's SDK does. */
   async replay({ topic, prefetch }: StreamSource, onMessage: OnReplayed): Promise<void> {
     const pageFrom = (start: string) => this.#reader.xrangeBuffer(topic, start, '+', 'COUNT', prefetch)
-    for (let page = await pageFrom('-'); page.length > 0; ) {
+    for (let page = await pageFrom('-'); page.length > 0;) {
       const ahead = pageFrom(`(${page.at(-1)![0]}`).catch(() => [])
       for (const [, fields] of page) {
         const next = onMessage(fields[1]!)

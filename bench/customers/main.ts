@@ -90,7 +90,7 @@ async function measureMessages(many: Shop): Promise<void> {
       for (const [i, shop] of [few, many].entries()) {
         const cpu = meterCpu(shop.cluster.pids)
         let messages = 0
-        for (const endMs = performance.now() + RUN_MS; performance.now() < endMs; ) messages += await load(shop)
+        for (const endMs = performance.now() + RUN_MS; performance.now() < endMs;) messages += await load(shop)
         await shop.delivered()
         if (round > 0) runs[i]!.push((cpu().total / messages) * 1e6)
       }

@@ -77,7 +77,7 @@ const actions = {
   /** Computes for half of the time. */
   setBusy(isBusy: boolean): void {
     const block = () => {
-      for (const untilMs = performance.now() + BLOCK_MS; performance.now() < untilMs; );
+      for (const untilMs = performance.now() + BLOCK_MS; performance.now() < untilMs;);
       busyTimer = setTimeout(block, BLOCK_MS)
     }
     clearTimeout(busyTimer)

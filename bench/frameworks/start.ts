@@ -48,7 +48,7 @@ async function measure(bench: Bench, jobs: number, stopped: AbortSignal): Promis
   try {
     const runs: Figures[] = []
     for (let run = 0; run < options.reps; run++) {
-      for (const before = handled; handled === before && !stopped.aborted; ) await sleep(POLL_MS)
+      for (const before = handled; handled === before && !stopped.aborted;) await sleep(POLL_MS)
       // The runs have different lengths, so that the kills come at different times between two checkpoints.
       await sleep(1000 * options.seconds * (1 + run / options.reps))
       runs.push(await restart(cluster))

@@ -73,7 +73,7 @@ async function fill(ports: Ports, count: number): Promise<void> {
 
 async function rejectAll(ports: Ports, count: number): Promise<void> {
   const queue = (await sdk(ports)).queue('q')
-  for (let rejected = 0; rejected < count; ) {
+  for (let rejected = 0; rejected < count;) {
     const messages = await queue.receive({ max: BATCH })
     await Promise.all(messages.map((message) => message.reject({ error: `order ${message.body} has no address` })))
     rejected += messages.length

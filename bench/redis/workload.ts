@@ -153,7 +153,7 @@ async function runRound(server: Server, placement: Placement, command: Command, 
           ? connection.call(command.args(key, count++))
           : connection.pipeline(Array.from({ length: command.transactions }, transaction).flat())
       const loops = connections.map(async (connection) => {
-        for (let sinceMs = performance.now(); sinceMs < startMs + SLICE_SECONDS * 1000; ) {
+        for (let sinceMs = performance.now(); sinceMs < startMs + SLICE_SECONDS * 1000;) {
           await send(connection)
           const nowMs = performance.now()
           latencies.add(nowMs - sinceMs)

@@ -26,7 +26,7 @@ export class SqsConnection {
     this.#socket = socket
     this.#head = `POST / HTTP/1.1\r\nhost: ${server}\r\ncontent-type: application/x-amz-json-1.0\r\n`
     socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error(`${server} does not respond`)))
-    socket.on('data', (chunk) => this.#read(chunk))
+    socket.on('data', (chunk: Buffer) => this.#read(chunk))
     socket.on('error', (error) => this.#waiting?.reject(error))
     socket.on('close', () => this.#waiting?.reject(new Error(`${server} has closed the connection`)))
   }

@@ -86,7 +86,7 @@ class Round {
 
   receive(): Promise<Work> {
     return this.#timed(async (connection, _, count) => {
-      for (let left = count; left > 0; ) {
+      for (let left = count; left > 0;) {
         const { Messages = [] } = await connection.call<{ readonly Messages?: Received[] }>('ReceiveMessage', {
           QueueUrl: this.#url,
           MaxNumberOfMessages: left,

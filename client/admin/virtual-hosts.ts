@@ -79,7 +79,7 @@ export class VirtualHosts {
    * declare new ones as fast as they are deleted; the removal of the virtual host then fails.
    */
   async #empty(name: string, signal: AbortSignal | undefined): Promise<void> {
-    for (let before = Number.POSITIVE_INFINITY; ; ) {
+    for (let before = Number.POSITIVE_INFINITY; ;) {
       const query = this.#session.requests.query('virtualHosts', { name, consistent: true }, { signal })
       const { queues, streams = [], exchanges, total, obstacle } = (await query) as VirtualHostContents
       if (obstacle !== undefined)

@@ -116,7 +116,7 @@ export class LinkRunner {
   /** Copies messages round by round, and resolves when the link is removed. */
   async run(): Promise<void> {
     const { name, stream, into, signal } = this.#settings
-    for (let isOpen = false, isStandby = false; ; ) {
+    for (let isOpen = false, isStandby = false; ;) {
       try {
         if (!isOpen) await this.#open()
         isOpen = true

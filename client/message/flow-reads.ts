@@ -76,7 +76,7 @@ async function readPages(
   { queue, session, sequence }: NamedJob,
 ): Promise<FlowPage | undefined> {
   const jobs: FlowRow[] = []
-  for (let after = '0'; ; ) {
+  for (let after = '0'; ;) {
     const page = await send(what, { name: queue, message: { session, sequence }, after })
     if (!page) return undefined
     jobs.push(...page.jobs)

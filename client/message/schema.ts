@@ -25,8 +25,7 @@ export interface StandardSchema<T = unknown, Given = T> {
 
 /** What a schema's `validate` returns: the valid value, or the violations. */
 export type SchemaResult<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
+  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] }
 
 /** One violation of a schema. */
 export interface SchemaIssue {

@@ -24,8 +24,7 @@ export interface SendBatchMessage<Given = unknown> extends MessageOptions {
 
 /** The result for one message of a batch: its id, or the error with which `publish` would have failed. */
 export type BatchResult =
-  | (PubAck & { readonly error?: undefined })
-  | { readonly id?: undefined; readonly error: MeshError }
+  (PubAck & { readonly error?: undefined }) | { readonly id?: undefined; readonly error: MeshError }
 
 /**
  * The error of a batch in which at least one message has failed. Its `code` is that of the first failure. Its `outcome`

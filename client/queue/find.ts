@@ -89,7 +89,7 @@ export async function messagesOfPublish(
   signal: AbortSignal | undefined,
   { requests }: Session,
 ): Promise<FoundPublish['messages']> {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const found = (await requests.query(
       'find',
       { publish: { id, from }, consistent: true },
@@ -126,7 +126,7 @@ type FindQuery = (fields: QueryRequest<'find'>) => Promise<FoundMessage>
 
 async function findInQueues(query: FindQuery, sought: MessageSearch): Promise<FoundMessage> {
   let published: FoundMessage['published']
-  for (let message = sought; ; ) {
+  for (let message = sought; ;) {
     const found = await query({ message })
     published = found.published ?? published
     if (found.rest === undefined) return { ...found, ...(published && { published }) }

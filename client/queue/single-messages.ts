@@ -284,7 +284,7 @@ export class SingleMessageCall {
   /** With `isOneEnough`, the search stops at the first page with a match. */
   async #search(fields: Fields, isOneEnough: boolean): Promise<MessagePage> {
     const messages: QueuedMessage[] = []
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const page = await this.#query('locate', { ...fields, ...defined({ after }) })
       messages.push(...page.messages)
       after = page.next

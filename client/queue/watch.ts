@@ -48,7 +48,7 @@ export async function* watchJob(
   let seen: SeenJob = {}
   let isRepeated = false
   let lastKey: string | undefined
-  for (let pollMs = 0; ; ) {
+  for (let pollMs = 0; ;) {
     if (pollMs > clock.now() && !clock.isVirtual) await sleep(clock, pollMs - clock.now(), signal)
     pollMs = clock.now() + POLL_INTERVAL_MS_MIN
     const change = await persistently(() => jobs.change(id, { ...seen, isRepeated }, signal))

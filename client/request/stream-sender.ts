@@ -67,7 +67,7 @@ export class StreamSender {
     this.#closeIterator = close
     let isExhausted = false
     try {
-      for (let sliceEndMs = this.#clock.now() + SLICE_MS; !this.#isStopped; ) {
+      for (let sliceEndMs = this.#clock.now() + SLICE_MS; !this.#isStopped;) {
         // Like `for await`, this does not close an iterator that has ended or thrown.
         isExhausted = true
         const step = await iterator.next()

@@ -206,7 +206,7 @@ export class Store<T = Body, Given = T> {
    */
   async keys(prefix = '', options?: CallOptions): Promise<string[]> {
     const keys = new Set<string>()
-    for (let offset: number | undefined = 0; offset !== undefined; ) {
+    for (let offset: number | undefined = 0; offset !== undefined;) {
       const query = { search: prefixOf(prefix), offset, consistent: true }
       const page: StoreKeys = await this.#calls.query('storeKeys', query, rejectUnknown('keys', options))
       for (const key of page.keys) keys.add(key)

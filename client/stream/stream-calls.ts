@@ -16,7 +16,7 @@ export async function untilCounted(
   { requestTimeoutMs }: Settings,
   ask: (countWaitMs: number) => Promise<StreamInfo[]>,
 ): Promise<StreamInfo[]> {
-  for (const deadlineMs = clock.now() + COUNT_MS_MAX; ; ) {
+  for (const deadlineMs = clock.now() + COUNT_MS_MAX; ;) {
     const streams = await ask(Math.min(requestTimeoutMs / 2, COUNT_MS_MAX))
     if (streams.every(({ uncounted }) => uncounted !== 'pending') || clock.now() >= deadlineMs) return streams
   }

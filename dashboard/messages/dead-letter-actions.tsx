@@ -17,8 +17,7 @@ import { useClient } from '../session.ts'
 import { readDeadLetters } from './dead-letter-pages.ts'
 
 export type Choice =
-  | { readonly groups: readonly LocatedDeadLetterCount[] }
-  | { readonly letters: readonly DeadLetterRef[] }
+  { readonly groups: readonly LocatedDeadLetterCount[] } | { readonly letters: readonly DeadLetterRef[] }
 
 /** The most queues of origin that a dialog looks up. */
 const ORIGINS_CHECKED_MAX = 50

@@ -121,7 +121,7 @@ function batchesOf(file: string): Extent[] {
     const batches: Extent[] = []
     const { size } = fstatSync(descriptor)
     if (!read(descriptor, MAGIC_AT, SEGMENT_MAGIC.length).equals(SEGMENT_MAGIC)) return batches
-    for (let from = SECTOR_BYTES; ; ) {
+    for (let from = SECTOR_BYTES; ;) {
       const header = read(descriptor, from, BATCH_HEADER_BYTES)
       const isBatch = header.subarray(MAGIC_AT, MAGIC_AT + BATCH_MAGIC.length).equals(BATCH_MAGIC)
       if (header.length < BATCH_HEADER_BYTES || !isBatch) return batches

@@ -124,7 +124,7 @@ export class Journal {
 
   #append(head: Head, data: readonly Uint8Array[]): void {
     const record = toRecord(head, data)
-    for (let done = 0; done < record.length; ) done += writeSync(this.#descriptor, record, done)
+    for (let done = 0; done < record.length;) done += writeSync(this.#descriptor, record, done)
     this.#bytes += record.length
   }
 
@@ -177,7 +177,7 @@ function toRecord(head: Head, data: readonly Uint8Array[]): Buffer {
 }
 
 function* recordsOf(bytes: Buffer): Generator<{ head: Head; data: Buffer }> {
-  for (let at = 0; at + HEAD_AT <= bytes.length; ) {
+  for (let at = 0; at + HEAD_AT <= bytes.length;) {
     const dataAt = at + HEAD_AT + bytes.readUInt32LE(at + 4)
     const end = dataAt + bytes.readUInt32LE(at + 8)
     if (end > bytes.length || crc32(bytes.subarray(at + 4, end)) !== bytes.readUInt32LE(at)) return

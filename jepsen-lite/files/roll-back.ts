@@ -141,7 +141,7 @@ function rollBackContents(
 function undo(descriptor: number, size: number, piece: Piece, kept: Set<number>, keeps: Reached): number {
   const end = Math.min(piece.to, size)
   let bytes = 0
-  for (let from = piece.from; from < end; ) {
+  for (let from = piece.from; from < end;) {
     const sector = Math.floor(from / SECTOR_BYTES)
     const to = Math.min(end, (sector + 1) * SECTOR_BYTES)
     if (!kept.has(sector)) {

@@ -8,7 +8,7 @@
  *
  * Each call of `take` starts a new measurement window, whose first RESOLUTION_MS are not covered.
  */
-import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 
 const RESOLUTION_MS = 20
 
@@ -24,7 +24,7 @@ export interface LoopDelays {
 const none: LoopDelays = { max: 0, mean: 0, p50: 0, p90: 0, p99: 0 }
 
 export class LoopStall {
-  readonly #delays: IntervalHistogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
+  readonly #delays = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
 
   #isRunning = false
 

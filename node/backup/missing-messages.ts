@@ -155,7 +155,7 @@ export class MissingOffsets {
     for (const { name: stream, partitions } of this.#streams.allMetadata()) {
       for (let partition = 0; partition < partitions; partition++) {
         const view = this.#streams.partition(stream, partition)!
-        for (let { first: from, next: end } = view.offsets; from < end; ) {
+        for (let { first: from, next: end } = view.offsets; from < end;) {
           const { ranges, sealed } = view.plan(from, end, Number.POSITIVE_INFINITY, PLANNED_MESSAGES_MAX, false)
           for (const { offset: first, count, index } of ranges) {
             if (count === 0 || !isMissing(index)) continue

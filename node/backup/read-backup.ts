@@ -83,7 +83,7 @@ class ByteReader {
   async take(length: number): Promise<Buffer> {
     if (this.#ahead.length < length) {
       const gathered: Uint8Array[] = [this.#ahead]
-      for (let size = this.#ahead.length; size < length; ) {
+      for (let size = this.#ahead.length; size < length;) {
         const next = await this.#parts.next()
         if (next.done) break
         gathered.push(next.value)

@@ -155,7 +155,7 @@ async function openBackup(source: RestoreOptions['file'], scratch: string): Prom
   else await writeFile(path, isPath ? createReadStream(source) : source, { mode: 0o600 })
   const file = await open(path)
   async function* parts(): AsyncGenerator<Uint8Array> {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(READ_BYTES), 0, READ_BYTES, position)
       if (bytesRead === 0) return
       position += bytesRead

@@ -86,7 +86,7 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   }
   const references = checkpoint.references()
   const cutter = entryCutter([references])
-  for (let held = await log.readHeld(0, READ_BYTES); held.length > 0; ) {
+  for (let held = await log.readHeld(0, READ_BYTES); held.length > 0;) {
     for (const entry of held) {
       if (references.has(entry.index)) yield* add(RecordType.entry, encodeEntryBody(cutter?.cut(entry) ?? entry))
     }

@@ -418,7 +418,7 @@ function trafficMetrics(gateway: Gateway): TrafficMetrics {
 function linkSource(machine: Machine, gateway: Gateway, nowMs: number): NonNullable<StateMetrics['links']> {
   const store = machine.streams.storeOf(LINKS_STORE)
   const names: string[] = []
-  for (let from: number | undefined = 0; store !== undefined && from !== undefined && names.length < LINKS_MAX; ) {
+  for (let from: number | undefined = 0; store !== undefined && from !== undefined && names.length < LINKS_MAX;) {
     const page = store.keys('', from)
     names.push(...page.keys.filter((key) => !isMarker(key)))
     from = page.next

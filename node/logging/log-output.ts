@@ -162,7 +162,7 @@ function openOutput(descriptor: 1 | 2, onFailure?: (why: string) => void): LogOu
 /** At exit, blocks for up to `EXIT_MS` until the buffered log lines are written, since they explain the exit. */
 function writeLast(output: LogOutput): void {
   const pause = new Int32Array(new SharedArrayBuffer(4))
-  for (const end = performance.now() + EXIT_MS; !output.flush() && performance.now() < end; ) {
+  for (const end = performance.now() + EXIT_MS; !output.flush() && performance.now() < end;) {
     Atomics.wait(pause, 0, 0, 10)
   }
 }

@@ -3,7 +3,7 @@
  * for that, and the others throw.
  */
 import { totalmem } from 'node:os'
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks'
+import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { measureMemory, runInNewContext } from 'node:vm'
 import { resourceLimits } from 'node:worker_threads'
@@ -11,8 +11,7 @@ import type { Heap } from './heap-watch.ts'
 
 const MIB = 1024 * 1024
 /** The part of V8's `heap_size_limit` that belongs to the young generation, by default or on this worker thread. */
-const YOUNG_BYTES =
-  (resourceLimits?.maxYoungGenerationSizeMb ?? (Number.parseInt(process.versions.node, 10) < 24 ? 48 : 192)) * MIB
+const YOUNG_BYTES = (resourceLimits?.maxYoungGenerationSizeMb ?? 96) * MIB
 
 let collector: NodeJS.GCFunction | undefined
 
@@ -78,7 +77,7 @@ export class ProcessHeap implements Heap {
 
   observe(onCollected: (isFull: boolean) => void): () => void {
     const observer = new PerformanceObserver((list) => {
-      const details = list.getEntries().map((entry) => entry.toJSON().detail as NodeGCPerformanceDetail)
+      const details = list.getEntries().map((entry) => entry.toJSON().detail as { kind: number })
       onCollected(details.some(({ kind }) => kind === constants.NODE_PERFORMANCE_GC_MAJOR))
     })
     observer.observe({ type: 'gc' })

@@ -138,7 +138,7 @@ function fromLz4(bytes: Buffer): Buffer {
 
 function fromZstd(bytes: Buffer): Buffer {
   let bytesMax = 0
-  for (const from = new ByteReader(bytes); from.left > 0; ) {
+  for (const from = new ByteReader(bytes); from.left > 0;) {
     const frame = readZstdFrame(from)
     if (frame.windowBytes > ZSTD_WINDOW_BYTES_MAX) throw tooLarge()
     bytesMax += frame.bytesMax

@@ -92,7 +92,7 @@ export class CronTimes {
   }
 
   #nextByRealTime(afterMs: number): number {
-    for (let fromMs = afterMs; fromMs < afterMs + HORIZON_MS; ) {
+    for (let fromMs = afterMs; fromMs < afterMs + HORIZON_MS;) {
       const offsetMs = this.#offsetAt(fromMs + 1)
       const nextMs = this.#nextLocal(fromMs + offsetMs) - offsetMs
       const endMs = Math.min(nextMs, fromMs + DAY_MS)

@@ -251,7 +251,7 @@ export class Compaction {
     isOver: () => boolean,
   ): Promise<void> {
     const rows = retainedIn(victims, found)
-    for (let piece = nextPiece(rows, this.#pace.pieceBytes); !isOver(); ) {
+    for (let piece = nextPiece(rows, this.#pace.pieceBytes); !isOver();) {
       const startedAt = this.#log.now()
       const written = await Promise.all(
         [...piece.locations].map(([log, placement]) => log.rewrite(placement, this.#cutterOf(log))),

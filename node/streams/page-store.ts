@@ -344,7 +344,7 @@ export class PageStore {
       return true
     }
     for (const peer of others) {
-      for (let from = isIntact.indexOf(false); from >= 0; ) {
+      for (let from = isIntact.indexOf(false); from >= 0;) {
         const asked: Promise<boolean>[] = []
         for (; from >= 0 && asked.length < PULLS_MAX; from = isIntact.indexOf(false, from + FETCH_PAGES_MAX)) {
           asked.push(ask(peer, from))

@@ -147,7 +147,7 @@ export class PageWriter {
    * pages are later returned without bytes.
    */
   put(length: number, bytes?: Uint8Array): void {
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       if (this.#used === PAYLOAD_BYTES) this.#nextPage()
       const part = Math.min(length - at, PAYLOAD_BYTES - this.#used)
       const to = this.#pageAt + PAGE_HEADER_BYTES + this.#used

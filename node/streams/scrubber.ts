@@ -53,7 +53,7 @@ export async function scrub(options: ScrubberOptions): Promise<void> {
 async function scrubLog({ clock, log, machine, signal }: ScrubberOptions): Promise<void> {
   // Decide now at which log index this round ends, because the log may grow faster than the scrub reads it.
   const last = machine.appliedIndex
-  for (let from = 0; !signal.aborted; ) {
+  for (let from = 0; !signal.aborted;) {
     const read = await log.verify(from, last, STEP_PAGES * PAGE_BYTES)
     if (read === undefined) return
     from = read.next

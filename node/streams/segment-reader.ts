@@ -31,8 +31,7 @@ const SMALL_RECORDS_MIN = 16
  * messages. The messages may be views of `buffer`, so pass `buffer` to `releaseBuffer` only after their last use.
  */
 export type SegmentRead =
-  | { readonly ranges: readonly StoredRange[]; readonly buffer: Uint8Array }
-  | { readonly lostUntil: number }
+  { readonly ranges: readonly StoredRange[]; readonly buffer: Uint8Array } | { readonly lostUntil: number }
 
 /** Where a read continues: the page in which its first record begins, and the probable size of its records. */
 interface Position {
@@ -174,7 +173,7 @@ export class SegmentReader {
   ): Promise<SegmentRead | undefined> {
     const pages: SegmentPage[] = []
     let payloads = NO_BYTES
-    for (let missingBytes = wholeRecords(bytesMax, recordBytes); first + pages.length < segment.pages; ) {
+    for (let missingBytes = wholeRecords(bytesMax, recordBytes); first + pages.length < segment.pages;) {
       const page = first + pages.length
       const count = Math.min(pagesFor(missingBytes), segment.pages - page)
       const { bytes, isIntact, isFinal, problem } = await this.#pages.read(segment, page, count)
@@ -226,7 +225,7 @@ export class SegmentReader {
     let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next, isFinal: true }
     const narrowing = this.#pages.narrow?.(segment, fits)
     const narrowed = narrowing && (await narrowing)
-    for (let [low, high] = narrowed ?? [0, segment.pages]; low < high; ) {
+    for (let [low, high] = narrowed ?? [0, segment.pages]; low < high;) {
       const middle = (low + high) >> 1
       const { probe, isFinal } = await this.#firstIntact(segment, middle, high)
       // A search is narrowed only if the segment has no lost pages, so an operator must have accepted a loss since

@@ -130,7 +130,7 @@ export class FramePort {
   #read(batch: ArrayBuffer): void {
     const { port, incoming } = this.#end
     const bytes = Buffer.from(batch)
-    for (let at = 0; at < bytes.length && this.#isOpen; ) {
+    for (let at = 0; at < bytes.length && this.#isOpen;) {
       const start = at + LENGTH_BYTES
       at = start + bytes.readUInt32LE(at)
       this.#onFrame(bytes.subarray(start, at))

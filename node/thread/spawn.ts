@@ -10,7 +10,7 @@ import type { ThreadData } from './messages.ts'
 const MIB = 1024 * 1024
 /** A node needs this much heap to load its code, whatever its budget. */
 const HEAP_MIB_MIN = 128
-/** As `meshmq start` has it. On Node 24, V8's default is four times as much. */
+/** As `meshmq start` has it. V8's default is twice as much. */
 const YOUNG_MIB = 48
 /** The flags of the process that each thread has for itself, and that concern a node. */
 const INHERITED_FLAGS =

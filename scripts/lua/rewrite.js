@@ -60,7 +60,7 @@ export function rewrite(input) {
 /** Returns the module with the new numbers of its functions, and with a body for each import. */
 function parse(input) {
   const sections = new Map()
-  for (const reader = new Reader(input.subarray(8)); !reader.isDone; ) sections.set(reader.number(), reader.sized())
+  for (const reader = new Reader(input.subarray(8)); !reader.isDone;) sections.set(reader.number(), reader.sized())
   const read = (id, readItem) => new Reader(sections.get(id)).vector(readItem)
   const readExpression = (reader) => [reader.instruction(), reader.instruction()]
   const types = read(Section.type, (reader) => {

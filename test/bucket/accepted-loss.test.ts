@@ -42,7 +42,7 @@ it('every reader passes exactly the lost messages, at the start, in the middle a
   expect(afterGaps).toHaveLength(4)
 
   const fetched: number[] = []
-  for (let offset = 0; offset < COUNT; ) {
+  for (let offset = 0; offset < COUNT;) {
     const { errorCode, records, next = offset } = await kafka.fetch('s', offset, { maxWaitMs: 30_000 })
     expect(errorCode).toBe(0)
     fetched.push(...records.map((record) => record.offset))

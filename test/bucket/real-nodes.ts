@@ -55,7 +55,7 @@ export async function kafkaAt(mesh: LoopbackMesh, id = 'n1'): Promise<WireClient
 /** A fetch has no records while the node downloads them. */
 export async function fetchAll(kafka: WireClient): Promise<unknown[]> {
   const values: unknown[] = []
-  for (let [offset, end] = [0, 1]; offset < end; ) {
+  for (let [offset, end] = [0, 1]; offset < end;) {
     const { errorCode, records, next = offset, highWatermark } = await kafka.fetch('s', offset, { maxWaitMs: 30_000 })
     if (errorCode !== 0) throw new Error(`the fetch at ${offset} has failed with ${errorCode}`)
     values.push(...records.filter((each) => each.offset >= offset).map(({ value }) => value))

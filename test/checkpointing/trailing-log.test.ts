@@ -2,9 +2,9 @@ import { expect, it } from 'vitest'
 import { TrailingLog } from '../../node/checkpointing/trailing-log.ts'
 import { fc } from '../support/property.ts'
 
-it('never returns a start with too much log after it, and misses the best one by a 64th and an entry at most', () => {
+it('never returns a start with too much log after it, and misses the best one by a 64th and an entry at most', async () => {
   const sizes = fc.array(fc.nat({ max: 300 }), { maxLength: 2_000 })
-  fc.assert(
+  await fc.assert(
     fc.property(
       sizes,
       fc.integer({ min: 1, max: 20_000 }),

@@ -17,7 +17,7 @@ it('shows, redrives and deletes only the dead letters with an error', async () =
     n % 5 < 2 ? new RangeError(`${n} is too large`) : n % 5 === 2 ? 'no answer' : undefined
   await jobs.declare()
   await jobs.sendBatch(numbers.map((body) => ({ body })))
-  for (let left = numbers.length; left > 0; ) {
+  for (let left = numbers.length; left > 0;) {
     const messages = await jobs.receive({ max: 100 })
     await Promise.all(messages.map((message) => message.reject({ error: errorOf(message.body) })))
     left -= messages.length

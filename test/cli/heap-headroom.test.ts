@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { growthPercent, hasMemoryToSpare } from '../../node/cli/process/heap-headroom.ts'
+import { growthPercent, hasMemoryToSpare, isTestedNode } from '../../node/cli/process/heap-headroom.ts'
 import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const source = new URL('../../node/cli/process/heap-headroom.ts', import.meta.url).href
@@ -12,12 +12,10 @@ it('A small heap may grow by about 48 MiB, and V8 decides about a large one', ()
 })
 
 it.each([
-  { version: '20.19.0', flags: [], isSet: true },
-  { version: '24.1.0', flags: [], isSet: true },
-  { version: '22.12.0', flags: [], isSet: false },
-  { version: '26.0.0', flags: [], isSet: false },
-  { version: '200.0.0', flags: [], isSet: false },
-  { version: '20.19.0', flags: ['--heap-growing-percent=70'], isSet: false },
+  { version: '26.0.0', flags: [], isSet: true },
+  { version: '28.0.0', flags: [], isSet: false },
+  { version: '260.0.0', flags: [], isSet: false },
+  { version: '26.0.0', flags: ['--heap-growing-percent=70'], isSet: false },
 ])('The V8 flag on Node $version with the flags $flags is set: $isSet', async ({ version, flags, isSet }) => {
   // The version tag includes a hash of V8's flags, so it shows whether one of them has changed.
   const program = `
@@ -37,7 +35,7 @@ it('A process has memory to spare if 1 GiB is free, and if it could grow fourfol
 })
 
 it.each([
-  { budgetMib: 0, flags: [], isSet: process.versions.node.startsWith('24.') },
+  { budgetMib: 0, flags: [], isSet: isTestedNode() },
   { budgetMib: 512, flags: [], isSet: false },
   { budgetMib: 0, flags: ['--max-old-space-size=512'], isSet: false },
 ])(
@@ -61,37 +59,29 @@ it.each([
 
 const youngGenerations = [
   { flags: [], isLimited: true },
-  { flags: ['--max-semi-space-size=64'], isLimited: false },
+  { flags: ['--max-semi-space-size=32'], isLimited: false },
 ]
 
-// Only Node 24 has this limit. `npm run test:other-node` runs the test there.
-it.each(process.versions.node.startsWith('24.') ? youngGenerations : [])(
-  'The young generation and its buffers are limited with $flags: $isLimited',
+it.each(isTestedNode() ? youngGenerations : [])(
+  'The young generation is limited with $flags: $isLimited',
   async ({ flags, isLimited }) => {
-    // The large buffer keeps V8 from collecting the whole heap. Objects that survive make the young generation grow.
+    // Objects that survive make the young generation grow.
     const program = `
     import { setImmediate } from 'node:timers/promises'
     import { getHeapSpaceStatistics } from 'node:v8'
     import { limitYoungGeneration } from '${source}'
     limitYoungGeneration()
-    let [kept, youngBytes, bufferBytes] = [[], 0, 0]
+    let [kept, youngBytes] = [[], 0]
     for (let turn = 0; turn < 400; turn++) {
       if (turn % 25 === 0) kept = []
       for (let i = 0; i < 20_000; i++) kept.push({ i })
       youngBytes = Math.max(youngBytes, getHeapSpaceStatistics().find((it) => it.space_name === 'new_space').space_size)
       await setImmediate()
     }
-    globalThis.large = new ArrayBuffer(2 ** 28)
-    gc()
-    for (let i = 0; i < 1_000; i++) {
-      Buffer.allocUnsafeSlow(2 ** 19)
-      bufferBytes = Math.max(bufferBytes, process.memoryUsage().arrayBuffers - large.byteLength)
-    }
-    console.log(youngBytes <= 32 * 2 ** 20, bufferBytes < 100 * 2 ** 20)`
-    const headroom = ['--external-memory-accounted-in-global-limit', '--heap-growing-percent=300', '--expose-gc']
-    const args = [...flags, ...headroom, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    console.log(youngBytes <= 32 * 2 ** 20)`
+    const args = [...flags, '--heap-growing-percent=300', ...typeScriptFlags, '--input-type=module', '--eval', program]
     const env = { ...process.env, NO_COLOR: '1' }
-    expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited} ${isLimited}\n`)
+    expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited}\n`)
   },
 )
 

@@ -172,7 +172,7 @@ export async function checkRoundTrips(home: Redis, away: Redis, numRuns: number,
     maxLength: 40,
     selector: (each) => each.database + text(each.name),
   })
-  const property = fc.asyncProperty(keys, async (drawn) => {
+  const property = fc.property(keys, async (drawn) => {
     await Promise.all([home.flushall(), away.flushall()])
     for (const { database, name, ttlHours, write } of drawn) {
       await home.select(database)

@@ -7,12 +7,12 @@ import { runCli } from './run-cli.ts'
 
 const root = new URL('../../', import.meta.url)
 
-it.each(['20.19.0', '20.20.2', '22.0.0', '100.1.0', '24.0.0-nightly2025'])('Node %s is new enough', (version) => {
+it.each(['26.0.0', '26.15.1', '100.1.0', '27.0.0-nightly2027'])('Node %s is new enough', (version) => {
   expect(problemOfNode(version)).toBeUndefined()
 })
 
-it.each(['18.20.4', '20.18.3', '20.9.0', '8.0.0'])('Node %s is too old', (version) => {
-  expect(problemOfNode(version)).toMatch(`needs Node 20.19 or later, this is Node ${version}:`)
+it.each(['20.19.0', '24.16.0', '25.9.0', '8.0.0'])('Node %s is too old', (version) => {
+  expect(problemOfNode(version)).toMatch(`needs Node 26 or later, this is Node ${version}:`)
 })
 
 it('the minimum version is that of package.json', () => {
@@ -29,7 +29,7 @@ it.each([[['pub', 'a', 'b']], [['start']], [['dev', '--help']], [[]]])(
     const environment = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(old)}` }
     const { code, stdout, stderr } = await runCli(args, { environment })
     expect([code, stdout]).toEqual([1, ''])
-    expect(stderr).toMatch(/^meshmq: meshmq needs Node 20\.19 or later, this is Node 18\.20\.4: [^\n]+\n$/)
+    expect(stderr).toMatch(/^meshmq: meshmq needs Node 26 or later, this is Node 18\.20\.4: [^\n]+\n$/)
   },
 )
 

@@ -28,7 +28,7 @@ const { reply } = fc.letrec<{ reply: Encoded }>((tie) => ({
   ),
 }))
 
-it('parses replies however they are split into chunks', () => {
+it('parses replies however they are split into chunks', async () => {
   const property = fc.property(fc.array(reply), fc.integer({ min: 1, max: 50 }), (replies, size) => {
     const [input, parsed] = [replies.map(([each]) => each).join(''), [] as unknown[]]
     const parser = new ReplyParser((each) => parsed.push(each))
@@ -36,7 +36,7 @@ it('parses replies however they are split into chunks', () => {
       expect(parser.push(Buffer.from(input.slice(at, at + size), 'latin1'))).toBe(true)
     expect(parsed).toEqual(replies.map(([, each]) => each))
   })
-  fc.assert(property, { numRuns: runs(300) })
+  await fc.assert(property, { numRuns: runs(300) })
 })
 
 it.for(['HTTP/1.1 400', '\x15\x03\x03', '* OK ready\r\n'])('refuses %j', (input) => {

@@ -36,7 +36,7 @@ async function team(user: string, rights: UserChanges['rights'] = {}) {
 }
 
 async function rejectAll(client: Client, queue: string): Promise<void> {
-  for (let messages = await client.queue(queue).receive({ max: 1000 }); messages.length > 0; ) {
+  for (let messages = await client.queue(queue).receive({ max: 1000 }); messages.length > 0;) {
     await Promise.all(messages.map((message) => message.reject({ error: `no use for ${message.id}` })))
     messages = await client.queue(queue).receive({ max: 1000 })
   }

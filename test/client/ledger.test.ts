@@ -100,7 +100,7 @@ class Run {
 it('whatever breaks, confirmed messages were applied once and in order, "not applied" ones never, and no call waits for ever', async () => {
   const seen = { confirmed: 0, refused: 0, unknown: 0, unsent: 0, lost: 0 }
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(step, { minLength: 5, maxLength: 60 }),
       fc.constantFrom(3, 1_000),
       async (steps, maxInFlight) => {

@@ -16,7 +16,7 @@ async function start() {
 async function fail(queue: Queue, count: number, errorOf: (n: number) => Error | string = () => 'refused') {
   await queue.declare()
   await queue.sendBatch(Array.from({ length: count }, (_, n) => ({ body: { n } })))
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const messages = await queue.receive({ max: 100 })
     await Promise.all(messages.map((message) => message.reject({ error: errorOf(message.body.n) })))
     left -= messages.length

@@ -42,7 +42,7 @@ export class Connection {
       return true
     })
     this.socket.on('error', () => {})
-    this.socket.on('data', (chunk) => {
+    this.socket.on('data', (chunk: Buffer) => {
       frames.push(chunk)
       for (const check of this.#waiting) check()
     })

@@ -52,7 +52,7 @@ it('a publish fails at its deadline', async () => {
 
 it('a request whose timeout passes while its host computes is not sent', async () => {
   const request = hosts[0]!.request('own', 0, { timeoutMs: 1 })
-  for (const untilMs = performance.now() + 2; performance.now() < untilMs; );
+  for (const untilMs = performance.now() + 2; performance.now() < untilMs;);
   await expect(request).rejects.toMatchObject({ code: 'Timeout', outcome: 'not-applied' })
 })
 

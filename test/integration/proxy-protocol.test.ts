@@ -36,7 +36,7 @@ async function relay(ports: Record<string, number>, header: () => string, isJoin
       const back = connect({ host, port, noDelay: true }).on('error', () => front.destroy())
       if (!isJoined) back.write(header())
       front.on('error', () => back.destroy())
-      front.once('data', (first) => {
+      front.once('data', (first: Buffer) => {
         back.write(Buffer.concat([Buffer.from(isJoined ? header() : ''), first]))
         front.pipe(back).pipe(front)
       })
@@ -52,7 +52,7 @@ async function relay(ports: Record<string, number>, header: () => string, isJoin
 async function exchange(port: number, text: string): Promise<string> {
   const socket = connect({ host, port }).on('error', () => {})
   let received = ''
-  socket.on('data', (bytes) => (received += bytes)).write(text)
+  socket.on('data', (bytes: Buffer) => (received += bytes)).write(text)
   await new Promise((resolve) => socket.once('close', resolve))
   return received
 }

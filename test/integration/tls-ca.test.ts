@@ -58,7 +58,7 @@ describe('a node with a CA', () => {
         done()
       },
     })
-    tcp.on('data', (bytes) => received.push(bytes) && socket.push(bytes))
+    tcp.on('data', (bytes: Buffer) => received.push(bytes) && socket.push(bytes))
     await once(connectTls({ socket, maxVersion: 'TLSv1.2', rejectUnauthorized: false, ...options }), 'secureConnect')
     tcp.destroy()
     const bytes = Buffer.concat(received)

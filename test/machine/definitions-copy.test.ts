@@ -57,7 +57,7 @@ function scene() {
   return { world, root: world.open() }
 }
 
-it('A dry run rejects the commands that the cluster rejects, with the same errors', () => {
+it('A dry run rejects the commands that the cluster rejects, with the same errors', async () => {
   const seen = new Set<string>()
   const drawn = [commands(additions, 25), restriction, limit, commands([...additions, ...others], 25)] as const
   const property = fc.property(...drawn, (setup, restricted, lowered, tried) => {
@@ -79,7 +79,7 @@ it('A dry run rejects the commands that the cluster rejects, with the same error
       if (isRejected) seen.add(outcome.code!)
     }
   })
-  fc.assert(property, { numRuns: runs(3000), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(3000), endOnFailure: true })
   expect([...seen]).toEqual(expect.arrayContaining(['Forbidden', 'LimitExceeded', 'NotFound', 'Precondition']))
 })
 

@@ -31,11 +31,11 @@ function isRejection(effects: readonly Effect[]): boolean {
 }
 
 describe('apply', () => {
-  it('never throws on random bytes, and changes nothing but the applied index', () => {
+  it('never throws on random bytes, and changes nothing but the applied index', async () => {
     const machine = new Machine()
     const twin = new Machine()
     let index = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300, size: 'max' }), (bytes) => {
         expect(machine.apply(++index, 1, bytes)).toEqual([])
         twin.apply(index, 1, new Uint8Array())
@@ -46,7 +46,7 @@ describe('apply', () => {
     )
   })
 
-  it('never throws on frames of random bytes; those that are rejected change nothing', () => {
+  it('never throws on frames of random bytes; those that are rejected change nothing', async () => {
     const body = fc.uint8Array({ maxLength: 200, size: 'max' })
     const kind = fc.constantFrom(...Object.values(FrameKind), 0, 255)
     const number = fc.oneof(fc.nat({ max: 9 }), fc.double(), fc.constantFrom(2 ** 53, -1, 0.5))
@@ -56,7 +56,7 @@ describe('apply', () => {
       count: fc.nat({ max: 9 }),
       tableBytes: fc.nat({ max: 99 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(body, kind, numbers, fc.boolean(), fc.nat({ max: 1 }), (bytes, anyKind, header, isStale, group) => {
         const { world, client, twin } = twins()
         const frame = new Uint8Array(LOG_HEADER_BYTES + bytes.length)
@@ -71,8 +71,8 @@ describe('apply', () => {
     )
   })
 
-  it('never throws on damaged batches, pipelines and extended headers; those that are rejected change nothing', () => {
-    fc.assert(
+  it('never throws on damaged batches, pipelines and extended headers; those that are rejected change nothing', async () => {
+    await fc.assert(
       fc.property(damagedFrame, fc.constantFrom(4, 5, 6), (frameOf, version) => {
         const { world, client, twin } = twins()
         for (const machine of [world.machine, twin]) machine.raise(version)
@@ -84,9 +84,9 @@ describe('apply', () => {
     )
   })
 
-  it('never throws on valid entries with damaged bytes, and replicas agree on them', () => {
+  it('never throws on valid entries with damaged bytes, and replicas agree on them', async () => {
     const damage = fc.array(fc.record({ entry: fc.nat(), at: fc.nat(), byte: fc.nat({ max: 255 }) }), { maxLength: 20 })
-    fc.assert(
+    await fc.assert(
       fc.property(logAndUpgrades, damage, ({ log, upgrades }, damages) => {
         const applied = applyWithFewComparisons(log, undefined, upgrades)
         const { entries } = applied
@@ -103,7 +103,7 @@ describe('apply', () => {
     )
   })
 
-  it('never throws on commands of any shape', () => {
+  it('never throws on commands of any shape', async () => {
     const key = fc.constantFrom(
       'type',
       'queue',
@@ -131,7 +131,7 @@ describe('apply', () => {
       'cancel',
     )
     const value = fc.oneof(type, fc.jsonValue({ maxDepth: 3 }), fc.double(), fc.constantFrom('q', 'n1', 1, null))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(key, value), type, fc.boolean(), (fields, name, isNode) => {
         const { world, client } = twins()
         const command = { ...fields, type: name } as never
@@ -205,7 +205,7 @@ describe('the reader of commands', () => {
     return readFields(frame, viewOf(frame), 0, frame.length)
   }
 
-  it('reads what the library writes', () => {
+  it('reads what the library writes', async () => {
     const scalar = fc.oneof(
       fc.double({ noNaN: true }).map((each) => each + 0), // MessagePack integers know no -0
 
@@ -217,7 +217,7 @@ describe('the reader of commands', () => {
     )
     const key = fc.string({ maxLength: 40 }).filter((each) => each !== '__proto__')
     const list = fc.array(fc.oneof(scalar, fc.array(scalar)), { maxLength: 40 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(key, fc.oneof(scalar, list, fc.dictionary(key, scalar)), { maxKeys: 20 }), (value) => {
         expect(read(encode(value))).toEqual(value)
       }),
@@ -241,8 +241,8 @@ describe('the reader of commands', () => {
     expect(read(Uint8Array.from(bytes))).toBeUndefined()
   })
 
-  it('never throws', () => {
-    fc.assert(
+  it('never throws', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         read(bytes)
       }),

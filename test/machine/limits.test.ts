@@ -16,7 +16,7 @@ import { type Client, codeOf, typesOf, World } from './support/world.ts'
 
 /** Gives commands in entries of a thousand. */
 function giveAll(world: World, client: Client, count: number, commandAt: (i: number) => ControlCommand): void {
-  for (let i = 0; i < count; ) {
+  for (let i = 0; i < count;) {
     const frames: TestFrame[] = []
     for (; frames.length < 1000 && i < count; i++) frames.push(client.controlFrame(commandAt(i)))
     world.apply(...frames)

@@ -28,11 +28,11 @@ function publishFrame(bodies: readonly string[], sequence = 1): Uint8Array {
 }
 
 describe('the references of a state', () => {
-  it('name the messages that were added, in whatever order they came', () => {
+  it('name the messages that were added, in whatever order they came', async () => {
     const index = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 2 ** 40, max: 2 ** 40 + 9 }))
     const frame = fc.constantFrom(0, 0, 1, 4095)
     const run = fc.tuple(index, frame, fc.nat({ max: 40 }), fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 40 })))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(run, { maxLength: 200 }), fc.array(index, { maxLength: 5 }), (runs, lookups) => {
         const references = new LiveMessages()
         const expected = new Map<number, Set<number>>()
@@ -56,7 +56,7 @@ describe('the references of a state', () => {
     )
   })
 
-  it('merge overlapping runs without gaining or losing a message', () => {
+  it('merge overlapping runs without gaining or losing a message', async () => {
     const number = fc.oneof(fc.nat(20), fc.nat(40_000), fc.integer({ min: 16_380, max: 16_388 }))
     const added = fc.array(fc.tuple(fc.constantFrom(126, 127), number, number), { minLength: 10, maxLength: 100 })
     const property = fc.property(added, fc.constantFrom(2, 20, 40_000), (all, countMax) => {
@@ -69,7 +69,7 @@ describe('the references of a state', () => {
         )
       }
     })
-    fc.assert(property, { numRuns: runs(3_000) })
+    await fc.assert(property, { numRuns: runs(3_000) })
   })
 
   it('take no more memory if many queues have the same messages in a shuffled order', () => {
@@ -88,8 +88,8 @@ describe('the references of a state', () => {
     expect(references.messages(4)).toEqual([])
   })
 
-  it('name each message that a checkpoint holds, and only entries before machine version 4', () => {
-    fc.assert(
+  it('name each message that a checkpoint holds, and only entries before machine version 4', async () => {
+    await fc.assert(
       fc.property(randomLog, fc.boolean(), (log, isRaised) => {
         const machine = new Machine()
         if (isRaised) machine.raise(MACHINE_VERSION)
@@ -120,9 +120,9 @@ describe('the references of a state', () => {
 describe('a compacted entry', () => {
   const bodies = fc.array(fc.string({ maxLength: 30 }), { minLength: 1, maxLength: 12 })
 
-  it('has the needed messages at their positions and lacks the others, however often it is compacted', () => {
+  it('has the needed messages at their positions and lacks the others, however often it is compacted', async () => {
     const frames = fc.array(bodies, { minLength: 1, maxLength: 5 })
-    fc.assert(
+    await fc.assert(
       fc.property(
         frames,
         fc.array(fc.array(fc.boolean(), { minLength: 60, maxLength: 60 }), { maxLength: 3 }),

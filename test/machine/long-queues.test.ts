@@ -87,7 +87,7 @@ it('names the entries that a queue refers to, a few at a time', () => {
   fill(driver, kind, 4_000, new Turns())
   const { queues } = driver.machine
   const indexes = []
-  for (let next = queues.nextEntries('q', 1, false)!; next.length > 0; ) {
+  for (let next = queues.nextEntries('q', 1, false)!; next.length > 0;) {
     expect(next.length).toBeLessThan(200)
     indexes.push(...next)
     next = queues.nextEntries('q', next.at(-1)! + 1, false)!

@@ -57,7 +57,7 @@ it('The state that is added for the adapters fills all their sections', () => {
 })
 
 describe('random logs of all features together', () => {
-  it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {
+  it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', async () => {
     const coverage = new Coverage()
     let checkpoints: Restart[] = []
     let isSearching = false
@@ -107,7 +107,7 @@ describe('random logs of all features together', () => {
     for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
       isSearching = batch > 0
       wanted = [...coverage.missing]
-      fc.assert(property, { numRuns: batch === 0 ? fewRuns(200) : BATCH_LOGS, seed: seed + batch })
+      await fc.assert(property, { numRuns: batch === 0 ? fewRuns(200) : BATCH_LOGS, seed: seed + batch })
       if (!hasAllRuns) return
       produceSome()
       overloadSome()
@@ -116,7 +116,7 @@ describe('random logs of all features together', () => {
   }, 1_800_000)
 
   // The frames were drawn for a state without this alarm, so many of them no longer fit. They must do no harm.
-  it('keep the invariants under a critical memory alarm, and do the same after restarts', () => {
+  it('keep the invariants under a critical memory alarm, and do the same after restarts', async () => {
     const property = fc.property(logAndUpgrades, ({ log }) => {
       const applied = applyWithFewComparisons(log, undefined, [{ at: 1, version: MACHINE_VERSION }])
       const random = randomOf(log)
@@ -132,7 +132,7 @@ describe('random logs of all features together', () => {
       }
       expect(restarted.stateHash()).toBe(steady.stateHash())
     })
-    fc.assert(property, { numRuns: fewRuns(100) })
+    await fc.assert(property, { numRuns: fewRuns(100) })
   }, 1_800_000)
 
   it('have a row for each attribute that a frame can hold', () => {

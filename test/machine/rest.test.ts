@@ -33,7 +33,7 @@ const lastOverrides = fc.array(
   { minLength: 4, maxLength: 8 },
 )
 
-it('After any log, the timers of a cluster that has lost its clients end', () => {
+it('After any log, the timers of a cluster that has lost its clients end', async () => {
   const property = fc.property(logAndUpgrades, lastOverrides, ({ log, upgrades }, overrides) => {
     const { machine } = applyWithFewComparisons(log, undefined, upgrades)
     machine.raise(MACHINE_VERSION)
@@ -75,5 +75,5 @@ it('After any log, the timers of a cluster that has lost its clients end', () =>
       apply(Math.max(machine.timeMs, Math.ceil(nextMs())))
     expect([nextMs(), machine.inspect(brokenInvariants)]).toEqual([Infinity, []])
   })
-  fc.assert(property, { numRuns: fewRuns(150), endOnFailure: true })
+  await fc.assert(property, { numRuns: fewRuns(150), endOnFailure: true })
 })

@@ -14,7 +14,7 @@ const WANTED = [
   'command resumeSchedule',
 ]
 
-it('Random logs lose no confirmed message, failed message or schedule by default, through restarts', () => {
+it('Random logs lose no confirmed message, failed message or schedule by default, through restarts', async () => {
   let waiting = 0
   const property = fc.property(logAndUpgrades, (drawn) => {
     const { log, upgrades } = directedAt(WANTED, drawn)
@@ -24,6 +24,6 @@ it('Random logs lose no confirmed message, failed message or schedule by default
     const applied = applyToBoth(log, count, upgrades)
     applyWithRestarts(applied, randomOf(drawn.log))
   })
-  fc.assert(property, { numRuns: fewRuns(100) })
+  await fc.assert(property, { numRuns: fewRuns(100) })
   expect(waiting).toBeGreaterThan(0)
 }, 1_800_000)

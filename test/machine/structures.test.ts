@@ -15,9 +15,9 @@ function published(index: number, position: number, count = 1, attempts = 0): Me
 }
 
 describe('ready messages', () => {
-  it('come out as they went in, whatever the sizes of the runs', () => {
+  it('come out as they went in, whatever the sizes of the runs', async () => {
     const step = fc.record({ append: fc.nat({ max: 9000 }), take: fc.nat({ max: 9000 }), atOnce: fc.nat({ max: 99 }) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const messages = new MessageFifo()
         let expected: string[] = []
@@ -40,13 +40,13 @@ describe('ready messages', () => {
     )
   })
 
-  it('keep the times of each message, also where metadata is shared and a block is reused', () => {
+  it('keep the times of each message, also where metadata is shared and a block is reused', async () => {
     const message = fc.record({
       ttlMs: fc.option(fc.nat({ max: 3 })),
       nowMs: fc.nat({ max: 2 }),
       priority: fc.nat({ max: 1 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(message, { maxLength: 30 }), { maxLength: 4 }), (rounds) => {
         const messages = new MessageFifo()
         for (const [round, each] of rounds.entries()) {
@@ -61,7 +61,7 @@ describe('ready messages', () => {
     )
   })
 
-  it('lose exactly the removed messages, from blocks of any size, and a snapshot keeps what it had', () => {
+  it('lose exactly the removed messages, from blocks of any size, and a snapshot keeps what it had', async () => {
     const rows = fc.constantFrom(1, 9, 300, 9000)
     const steps = fc.array(fc.record({ at: fc.oneof(fc.nat(2), fc.nat()), appends: fc.boolean() }), { maxLength: 20 })
     const namesOf = (snapshot: MessagesSnapshot | undefined) => {
@@ -72,7 +72,7 @@ describe('ready messages', () => {
       }
       return names.join()
     }
-    fc.assert(
+    await fc.assert(
       fc.property(rows, steps, (rows, steps) => {
         const [messages, expected] = [new MessageFifo(), [] as [index: number, position: number][]]
         const append = (index: number) => {
@@ -110,7 +110,7 @@ describe('sorted messages', () => {
     return taken
   }
 
-  it('come out by time and order key, however many heaps they are in, and a snapshot keeps what it had', () => {
+  it('come out by time and order key, however many heaps they are in, and a snapshot keeps what it had', async () => {
     const dueMs = fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 100 }), fc.constantFrom(0.25, 2 ** 52))
     const row = fc.record({
       dueMs,
@@ -121,7 +121,7 @@ describe('sorted messages', () => {
     })
     const selector = ({ index, position }: { index: number; position: number }) => `${index}/${position}`
     const rows = fc.uniqueArray(row, { selector, maxLength: 120, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(rows, fc.integer({ min: 2, max: 40 }), (rows, heapRowsMax) => {
         const messages = new SortedMessages(heapRowsMax)
         const expected: Due[] = []
@@ -166,12 +166,12 @@ function addTo(open: UnackedDeliveries, delivery: number): void {
 }
 
 describe('unacked deliveries', () => {
-  it('find, keep and forget what a map would', () => {
+  it('find, keep and forget what a map would', async () => {
     const step = fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 20 }) }),
       fc.record({ find: fc.nat({ max: 200 }), remove: fc.integer({ min: 0, max: 15 }) }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const open = new UnackedDeliveries()
         const expected = new Map<number, number>()
@@ -205,7 +205,7 @@ describe('unacked deliveries', () => {
     )
   })
 
-  it('are captured as they are, whatever is added, settled or moved afterwards', () => {
+  it('are captured as they are, whatever is added, settled or moved afterwards', async () => {
     /**
      * A flat array that is compared by hand: each snapshot is checked after each step, and `toEqual` is too slow for
      * that.
@@ -226,7 +226,7 @@ describe('unacked deliveries', () => {
       fc.record({ at: fc.nat({ max: 60 }), remove: fc.boolean() }),
       fc.constant({ snapshot: true }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
         const open = new UnackedDeliveries()
         const snapshots: [UnackedDeliveries, number[]][] = []
@@ -279,9 +279,9 @@ describe('unacked deliveries', () => {
 })
 
 describe('timers', () => {
-  it('run in order of time, kind and id, however they were set, moved and stopped', () => {
+  it('run in order of time, kind and id, however they were set, moved and stopped', async () => {
     const step = fc.record({ timer: fc.nat({ max: 19 }), atMs: fc.nat({ max: 8 }), action: fc.nat({ max: 3 }) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const heap = new Timers<string>()
         const timers = Array.from({ length: 20 }, (_, i) => new Timer(`t${i}`, i % 3, i))
@@ -321,8 +321,8 @@ describe('runs', () => {
   const setOf = (list: readonly Range[]) =>
     new Set(list.flatMap(([first, count]) => Array.from({ length: count }, (_, i) => first + i)))
 
-  it('hold, once normalized, the same numbers, sorted and apart', () => {
-    fc.assert(
+  it('hold, once normalized, the same numbers, sorted and apart', async () => {
+    await fc.assert(
       fc.property(runs, (list) => {
         const normal = normalizeRanges(list)
         expect(setOf(normal)).toEqual(new Set([...setOf(list)].sort((a, b) => a - b)))
@@ -334,8 +334,8 @@ describe('runs', () => {
     )
   })
 
-  it('intersect like sets', () => {
-    fc.assert(
+  it('intersect like sets', async () => {
+    await fc.assert(
       fc.property(runs, runs, (a, b) => {
         const both = setOf(intersectRanges(normalizeRanges(a), normalizeRanges(b)))
         expect([...both]).toEqual([...setOf(a)].filter((number) => setOf(b).has(number)).sort((x, y) => x - y))
@@ -345,8 +345,8 @@ describe('runs', () => {
 })
 
 describe('a binary search', () => {
-  it('finds the same index as a linear search', () => {
-    fc.assert(
+  it('finds the same index as a linear search', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 })), fc.nat({ max: 10 }), (values, wanted) => {
         const sorted = values.toSorted((a, b) => a - b)
         const expected = sorted.filter((value) => value < wanted).length

@@ -21,7 +21,7 @@ function machineAt6(): Machine {
   return machine
 }
 
-it('after a rollback to a checkpoint, the terms include exactly the points up to that checkpoint', () => {
+it('after a rollback to a checkpoint, the terms include exactly the points up to that checkpoint', async () => {
   const elections = fc.array(fc.boolean(), { maxLength: 6 })
   const property = fc.property(elections, elections, elections, (before, undone, after) => {
     let timeMs = 1_000
@@ -33,7 +33,7 @@ it('after a rollback to a checkpoint, the terms include exactly the points up to
     for (const isNew of [true, ...after]) apply(copy, isNew, ++timeMs)
     expect([...kept, ...lost].filter((point) => includesPoint(termsOf(copy), point))).toEqual(kept)
   })
-  fc.assert(property, { numRuns: 30 })
+  await fc.assert(property, { numRuns: 30 })
 })
 
 it('the oldest term is forgotten at the limit', () => {

@@ -1,4 +1,3 @@
-import { webcrypto } from 'node:crypto'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { Certificates } from '../../node/net/tls/certificates.ts'
@@ -32,7 +31,7 @@ async function open(chain: Issued[], cas?: Issued[], hasPeers = true) {
 
 const leaf = (wishes: IssueOptions = {}) => issue('node', { by: root, ...wishes })
 const rsa = { name: 'RSASSA-PKCS1-v1_5', modulusLength: 512, publicExponent: Uint8Array.of(1, 0, 1), hash: 'SHA-256' }
-const weakKeys = await webcrypto.subtle.generateKey(rsa, true, ['sign', 'verify'])
+const weakKeys = await crypto.subtle.generateKey(rsa, true, ['sign', 'verify'])
 
 describe.each([
   ['with a CA', [root]],

@@ -1,13 +1,13 @@
 import 'reflect-metadata'
-import { KeyObject, webcrypto } from 'node:crypto'
+import { KeyObject } from 'node:crypto'
 import { X509CertificateGenerator } from '@peculiar/x509'
 import { expect, test } from 'vitest'
 import { checkCredentials } from '../../node/net/tls/credentials.ts'
 
-type Keys = webcrypto.CryptoKeyPair
+type Keys = CryptoKeyPair
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
-const makeKeys = () => webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
+const makeKeys = () => crypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
 
 test('CAs that have signed each other are refused if the node trusts neither of them', async () => {
   const [one, other, node, stranger] = await Promise.all([makeKeys(), makeKeys(), makeKeys(), makeKeys()])

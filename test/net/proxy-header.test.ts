@@ -35,8 +35,8 @@ const damaged = fc
   })
 
 describe('a PROXY header', () => {
-  it('gives the client once it is complete, wherever the bytes are split and whatever follows', () => {
-    fc.assert(
+  it('gives the client once it is complete, wherever the bytes are split and whatever follows', async () => {
+    await fc.assert(
       fc.property(headers, bytesOf(0, 20), ({ header, client }, rest) => {
         const bytes = Buffer.concat([header, Buffer.from(rest)])
         for (let end = 0; end <= bytes.length; end++) {
@@ -48,8 +48,8 @@ describe('a PROXY header', () => {
     )
   })
 
-  it('gets one verdict however it is damaged and split', () => {
-    fc.assert(
+  it('gets one verdict however it is damaged and split', async () => {
+    await fc.assert(
       fc.property(damaged, fc.nat(), (bytes, cut) => {
         const early = parseHeader(bytes.subarray(0, cut % bytes.length))
         if (early !== undefined) expect(parseHeader(bytes)).toEqual(early)
@@ -59,8 +59,8 @@ describe('a PROXY header', () => {
     )
   })
 
-  it('cannot go on forever', () => {
-    fc.assert(
+  it('cannot go on forever', async () => {
+    await fc.assert(
       fc.property(damaged, fc.nat(255), (bytes, filler) => {
         const longest = bytes[0] === SIGNATURE[0] ? 16 + 65_535 : 107
         const endless = Buffer.concat([bytes.subarray(0, 20), Buffer.alloc(longest - 20, filler)])

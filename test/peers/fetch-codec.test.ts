@@ -72,8 +72,8 @@ describe('the fetch codec', () => {
     expect(() => decodeFetchResponse(bytes(9, 0, 0, 0, 1))).toThrow(RangeError)
   })
 
-  it('throws, and does nothing else, on garbage', () => {
-    fc.assert(
+  it('throws, and does nothing else, on garbage', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (payload) => {
         for (const decode of [decodeFetchRequest, decodeFetchResponse]) {
           try {

@@ -145,16 +145,16 @@ const appendOf = (entries: readonly Entry[]): AppendRequest => ({
 })
 
 describe('messages between peers', () => {
-  it('come out of a batch of envelopes as they went in', () => {
-    fc.assert(
+  it('come out of a batch of envelopes as they went in', async () => {
+    await fc.assert(
       fc.property(fc.array(message, { minLength: 1, maxLength: 6 }), (messages) => {
         expect(plain(unpack(pack(messages)))).toEqual(plain(messages))
       }),
     )
   })
 
-  it('are refused when they are cut short anywhere', () => {
-    fc.assert(
+  it('are refused when they are cut short anywhere', async () => {
+    await fc.assert(
       fc.property(fc.array(message, { minLength: 1, maxLength: 3 }), fc.nat(), (messages, at) => {
         const whole = pack(messages)
         const cut = whole.subarray(0, at % whole.length)
@@ -172,8 +172,8 @@ describe('messages between peers', () => {
     )
   })
 
-  it('never harm the reader, whatever the bytes', () => {
-    fc.assert(
+  it('never harm the reader, whatever the bytes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(message, { minLength: 1, maxLength: 2 }),
         fc.nat(),

@@ -137,7 +137,7 @@ describe('compaction', () => {
     expect([5, 6, 7].map((index) => log.termAt(index))).toEqual([2, 2, 3])
   })
 
-  test('does not change what the log reports for the entries that it still holds', () => {
+  test('does not change what the log reports for the entries that it still holds', async () => {
     const step = fc.oneof(
       fc.record({ op: fc.constant('append' as const), rises: fc.array(fc.nat(1), { minLength: 1, maxLength: 4 }) }),
       fc.record({ op: fc.constant('cut' as const), back: fc.nat(5) }),
@@ -177,7 +177,7 @@ describe('compaction', () => {
       return short.baseIndex
     }
     let compacted = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 10, maxLength: 40 }), (steps) => {
         compacted += run(steps)
       }),

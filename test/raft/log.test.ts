@@ -245,7 +245,7 @@ describe('memory', () => {
   })
 })
 
-test('the log always gives the same results as a plain array', () => {
+test('the log always gives the same results as a plain array', async () => {
   const operation = fc.oneof(
     fc.record({ type: fc.constant('append'), count: fc.integer({ min: 1, max: 5 }), newTerm: fc.boolean() }),
     fc.record({ type: fc.constant('replace'), back: fc.nat({ max: 6 }) }),
@@ -254,7 +254,7 @@ test('the log always gives the same results as a plain array', () => {
     fc.record({ type: fc.constant('apply'), share: fc.double({ min: 0, max: 1, noNaN: true }) }),
   )
   const start = fc.array(fc.integer({ min: 1, max: 4 }), { maxLength: 10 })
-  fc.assert(
+  await fc.assert(
     fc.property(start, fc.array(operation, { maxLength: 60 }), (terms, operations) => {
       const model: Entry[] = terms.sort((a, b) => a - b).map((term, at) => textEntry(at + 1, term, 'recovered'))
       const stored = [...model]

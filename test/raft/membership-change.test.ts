@@ -78,7 +78,7 @@ test('three of five members elect a leader, though one of them knows another onl
 
 /** Carries out all work and delivers all messages until nothing is left to do. */
 function exchange(nodes: ReadonlyMap<string, Raft>): void {
-  for (let isBusy = true; isBusy; ) {
+  for (let isBusy = true; isBusy;) {
     isBusy = false
     for (const node of nodes.values()) {
       while (node.hasReady()) {

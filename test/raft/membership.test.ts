@@ -60,8 +60,8 @@ describe('the bytes of a membership', () => {
     expect(decodeMembership(encodeMembership(value))).toEqual(value)
   })
 
-  test('give back what was encoded', () => {
-    fc.assert(
+  test('give back what was encoded', async () => {
+    await fc.assert(
       fc.property(membership, (value) => {
         expect(decodeMembership(encodeMembership(value))).toEqual(value)
       }),

@@ -29,9 +29,9 @@ describe('the value that a quorum has reached', () => {
     expect(reachedByQuorum({ voters: [9, 9, 1], votersOutgoing: [4, 2, 1] }, (value) => value)).toBe(2)
   })
 
-  test('is the greatest value with a quorum at or above it', () => {
+  test('is the greatest value with a quorum at or above it', async () => {
     const values = fc.array(fc.nat({ max: 6 }), { minLength: 9, maxLength: 9 })
-    fc.assert(
+    await fc.assert(
       fc.property(config, values, (electorate, reached) => {
         const quorumAt = (value: number) => {
           const members = reached.flatMap((each, member) => (each >= value ? [member] : []))
@@ -62,9 +62,9 @@ describe('the result of an election', () => {
     expect(voteResult({ voters, votersOutgoing: [] }, voteOf)).toBe(result)
   })
 
-  test('is won if those who granted are a quorum, and lost if the missing votes could not help any more', () => {
+  test('is won if those who granted are a quorum, and lost if the missing votes could not help any more', async () => {
     const answers = fc.array(fc.constantFrom(true, false, undefined), { minLength: 9, maxLength: 9 })
-    fc.assert(
+    await fc.assert(
       fc.property(config, answers, (electorate, votes) => {
         const withVote = (...wanted: unknown[]) =>
           new Set(votes.flatMap((vote, member) => (wanted.includes(vote) ? [member] : [])))

@@ -46,8 +46,8 @@ const ATTRIBUTES: readonly MessageAttributes[] = [
   { delayMs: 80, key: 'k' },
 ]
 
-export function combinedLog(seed: number): Uint8Array[] {
-  const numbers = fc.sample(fc.noBias(fc.nat({ max: 2 ** 20 })), { numRuns: 50 * STEPS, seed })
+export async function combinedLog(seed: number): Promise<Uint8Array[]> {
+  const numbers = await fc.sample(fc.noBias(fc.nat({ max: 2 ** 20 })), { numRuns: 50 * STEPS, seed })
   const pick = <T>(items: readonly T[]): T => items[numbers.pop()! % items.length]!
   const world = new World()
   world.machine.raise(MACHINE_VERSION)

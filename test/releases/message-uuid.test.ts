@@ -24,8 +24,9 @@ test('the UUIDs of messages are those of the previous release', async () => {
   const released = await importReleased('wire/model/message-uuid.js')
   const part = fc.oneof(fc.nat(), fc.maxSafeNat())
   const copy = fc.option(fc.nat(COPY_HASHES - 1), { nil: undefined })
-  fc.assert(
-    fc.property(fc.string(), part, part, copy, (...args) => {
+  await fc.assert(
+    fc.property(fc.string(), part, part, copy, (prefix, session, sequence, hash) => {
+      const args = [prefix, session, sequence, hash] as const
       expect(messageUuid(...args)).toBe(released.messageUuid(...args))
       expect(publishUuid(args[0], args[1], args[2])).toBe(released.publishUuid(...args))
     }),

@@ -30,19 +30,19 @@ const [target] = process.argv.slice(2)
 if (target === undefined) throw new Error('the argument must be the folder for the results')
 const records = [
   // Most logs follow the release's newest rules from the start. Every sixth is upgraded on the way.
-  ...fc
-    .sample(randomLog, { numRuns: RANDOM_LOGS, seed: 41 })
-    .map((log, i) => recordRandom(log, i % 6 === 5 ? 17 + (i % 31) : 1)),
-  ...Array.from({ length: COMBINED_LOGS }, (_, i) => recordOf(combinedLog(i), FROM_THE_START)),
-  ...fc
-    .sample(fc.noBias(randomLog), { numRuns: PIPELINE_LOGS, seed: 42 })
-    .map((log) => recordOf(withRandomPipelines(log).entries, FROM_THE_START)),
-  ...fc
-    .sample(randomLog, { numRuns: PRODUCER_LOGS, seed: 45 })
-    .map((log) => recordOf(withRandomProducers(log, new Set()).entries, FROM_THE_START)),
-  ...fc
-    .sample(fc.noBias(randomLog), { numRuns: FLOW_LOGS, seed: 44 })
-    .map((log) => recordOf(withRandomPipelines(log, randomFlows(randomOf(log))).entries, FROM_THE_START)),
+  ...(await fc.sample(randomLog, { numRuns: RANDOM_LOGS, seed: 41 })).map((log, i) =>
+    recordRandom(log, i % 6 === 5 ? 17 + (i % 31) : 1),
+  ),
+  ...(await Array.fromAsync({ length: COMBINED_LOGS }, async (_, i) => recordOf(await combinedLog(i), FROM_THE_START))),
+  ...(await fc.sample(fc.noBias(randomLog), { numRuns: PIPELINE_LOGS, seed: 42 })).map((log) =>
+    recordOf(withRandomPipelines(log).entries, FROM_THE_START),
+  ),
+  ...(await fc.sample(randomLog, { numRuns: PRODUCER_LOGS, seed: 45 })).map((log) =>
+    recordOf(withRandomProducers(log, new Set()).entries, FROM_THE_START),
+  ),
+  ...(await fc.sample(fc.noBias(randomLog), { numRuns: FLOW_LOGS, seed: 44 })).map((log) =>
+    recordOf(withRandomPipelines(log, randomFlows(randomOf(log))).entries, FROM_THE_START),
+  ),
   ...Array.from({ length: RESIDENT_LOGS }, (_, i) => recordOf(randomResidentLog(i), FROM_THE_START)),
   // Their states are large, and the other logs have checkpoints with the same tables.
   ...logsAtLimits().map((log) => ({ ...recordOf(log, FROM_THE_START), checkpoint: undefined })),

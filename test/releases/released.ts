@@ -52,7 +52,7 @@ export function releasedBin(): string {
       splitting: true,
       platform: 'node',
       format: 'esm',
-      target: 'node20.19',
+      target: 'node26',
       external: NOT_BUNDLED,
       // Packages in CommonJS call `require` for Node's own modules.
       banner: {

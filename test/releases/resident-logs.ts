@@ -41,7 +41,7 @@ export function randomResidentLog(seed: number): Uint8Array[] {
 /** Searches for the largest number that is accepted. So the log has an attempt on each side of a limit. */
 function bisect(accepted: number, refused: number, isAccepted: (number: number) => boolean): void {
   if (!isAccepted(accepted) || isAccepted(refused)) throw new Error(`no limit between ${accepted} and ${refused}`)
-  for (let [low, high] = [accepted, refused]; high - low > 1; ) {
+  for (let [low, high] = [accepted, refused]; high - low > 1;) {
     const middle = Math.floor((low + high) / 2)
     if (isAccepted(middle)) low = middle
     else high = middle

@@ -32,7 +32,7 @@ export async function bundle(entry: string, edits: readonly Edit[] = [], options
       bundle: true,
       platform: 'node',
       format: 'esm',
-      target: 'node20',
+      target: 'node26',
       packages: 'external',
       sourcemap: 'inline',
       sourceRoot: root,

@@ -268,7 +268,7 @@ export class SimulatedFiles implements Files {
     // Some crashes keep all or nothing, which independent draws per sector would hardly ever do.
     const odds = random.pick([0, 0.5, 0.9, 1])
     const end = position + data.length
-    for (let at = position; at < end; ) {
+    for (let at = position; at < end;) {
       const sectorEnd = Math.min(end, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES)
       const isTorn = random.chance(0.1)
       let kept = random.chance(odds) ? sectorEnd - at : 0

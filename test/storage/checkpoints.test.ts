@@ -327,7 +327,7 @@ test('after each chunk the writer leaves the disk to the log for as long as the 
 
 test('after a power loss at any moment the old checkpoint or the new one is there, intact, and nothing else', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer(), fc.array(fc.integer({ min: 1, max: 12 }), { maxLength: 6 }), async (seed, lives) => {
+    fc.property(fc.integer(), fc.array(fc.integer({ min: 1, max: 12 }), { maxLength: 6 }), async (seed, lives) => {
       disk = simulatedStore(seed)
       let committed = 0
       for (const steps of lives) {

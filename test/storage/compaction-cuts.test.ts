@@ -48,7 +48,7 @@ class Bench {
   }
 
   async fill(entries: number): Promise<void> {
-    for (const end = this.index + entries; this.index < end; ) {
+    for (const end = this.index + entries; this.index < end;) {
       const hardState = { term: 1, vote: 'n1', commit: this.index }
       this.index++
       await this.wal.group(group).append({ hardState, entries: [entryAt(this.index)] })
@@ -64,7 +64,7 @@ class Bench {
   /** Sizes of the entries that are held. */
   async held(): Promise<Map<number, number>> {
     const sizes = new Map<number, number>()
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const entries = await this.world.settle(this.wal.group(group).readHeld(from, MIB))
       if (entries.length === 0) return sizes
       for (const { index, data } of entries) {

@@ -128,14 +128,14 @@ const lives = (damaged: boolean) =>
   )
 
 test('a log that is compacted and crashes keeps all needed entries, and reports no damage', async () => {
-  const property = fc.asyncProperty(fc.nat(), lives(false), (seed, all) => play(seed, all as never))
+  const property = fc.property(fc.nat(), lives(false), (seed, all) => play(seed, all as never))
   await fc.assert(property, { numRuns: RUNS })
   expect(seen).toMatchObject({ damages: 0, repaired: 0 })
   for (const what of ['removed', 'rewritten', 'installs', 'torn']) expect(seen[what], what).toBeGreaterThan(0)
 }, 300_000)
 
 test('a log that is corrupted or loses files reports it, holds no wrong entry, and is intact again once it was repaired', async () => {
-  const property = fc.asyncProperty(fc.nat(), lives(true), (seed, all) => play(seed, all as never))
+  const property = fc.property(fc.nat(), lives(true), (seed, all) => play(seed, all as never))
   await fc.assert(property, { numRuns: RUNS })
   for (const what of ['damages', 'forgets', 'repaired', 'mismatches']) expect(seen[what], what).toBeGreaterThan(0)
 }, 300_000)

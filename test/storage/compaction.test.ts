@@ -52,7 +52,7 @@ class Bench {
 
   async held(): Promise<number[]> {
     const found: number[] = []
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const entries = await this.world.settle(this.log.readHeld(from, 10_000))
       if (entries.length === 0) return found
       for (const { index, data } of entries) {

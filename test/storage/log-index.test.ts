@@ -19,8 +19,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('restart' as const), share }) },
 )
 
-test('a table and its terms that grow, are truncated and dropped from the front agree with a plain list', () => {
-  fc.assert(
+test('a table and its terms that grow, are truncated and dropped from the front agree with a plain list', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       let first = 1
       let baseTerm = 0

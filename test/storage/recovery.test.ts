@@ -68,7 +68,7 @@ async function outcomeOf(world: World, options: Partial<WalOptions> = {}): Promi
   const { firstIndex, lastIndex, hardState, baseTerm } = log.recovered()
   const { torn, damages, forgets } = wal.report
   // Every entry that is found must be exactly what was written.
-  for (let index = firstIndex; index <= lastIndex; ) {
+  for (let index = firstIndex; index <= lastIndex;) {
     const found = await world.settle(log.read(index, 1_000_000))
     expectEqual(found.length > 0, true)
     for (const entry of found) {

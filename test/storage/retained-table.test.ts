@@ -94,8 +94,8 @@ class Run {
   }
 }
 
-test('after any puts, takeovers and drops a scan finds every row that is left, once and in order', () => {
-  fc.assert(
+test('after any puts, takeovers and drops a scan finds every row that is left, once and in order', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const run = new Run()
       for (const each of steps) {

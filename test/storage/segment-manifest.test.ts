@@ -47,8 +47,8 @@ describe('the segment manifest', () => {
     })
   })
 
-  test('lists exactly the segments that were removed, whatever the order', () => {
-    fc.assert(
+  test('lists exactly the segments that were removed, whatever the order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(fc.integer({ min: 1, max: 12 })), { maxLength: 5 }), (steps) => {
         let value = nothingRemoved
         for (const step of steps) value = withRemoved(value, step)

@@ -39,7 +39,7 @@ async function expectRecovery(bench: Bench, what: string, options: Partial<WalOp
   await bench.open({ mustExist: true, checkpoint, ...options })
   expect(bench.wal.report, what).toMatchObject({ damages: [], forgets: false })
   expect(bench.wal.report.torn, what).toBeUndefined()
-  for (let next = index + 1; next <= bench.synced; ) {
+  for (let next = index + 1; next <= bench.synced;) {
     for (const { data } of await world.settle(bench.wal.group(group).read(next, 1e6))) {
       expect([SMALL, LARGE], what).toContain(data.length)
       expect(Buffer.compare(data, entry(next++, data.length).data), what).toBe(0)

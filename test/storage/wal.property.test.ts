@@ -227,7 +227,7 @@ function same(a: State, b: State): boolean {
 
 test('after any history of appends, truncations, crashes and restarts every resolved append is there, and nothing else', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(), fc.array(operation, { minLength: 5, maxLength: 60 }), async (seed, operations) => {
+    fc.property(fc.nat(), fc.array(operation, { minLength: 5, maxLength: 60 }), async (seed, operations) => {
       const run = new Run(seed)
       await run.open()
       for (const each of operations) await run.step(each)

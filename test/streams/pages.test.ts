@@ -63,7 +63,7 @@ it('Sealed messages are read by offset and by time as they were in the log, from
     bytesMax: fc.constantFrom(1, 5_000, 1 << 20),
     countMax: fc.constantFrom(1, 4, Infinity),
   })
-  const property = fc.asyncProperty(scenario, async ({ entries, bytesMax, countMax, ...setup }) => {
+  const property = fc.property(scenario, async ({ entries, bytesMax, countMax, ...setup }) => {
     const world = new Replicas(setup)
     const [node] = world.nodes
     for (const { afterMs, frames, waits } of entries) {

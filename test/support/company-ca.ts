@@ -1,6 +1,6 @@
 /** Certificates as a company's own CA makes them: with intermediates, and with all the mistakes that happen there. */
 import 'reflect-metadata'
-import { KeyObject, webcrypto } from 'node:crypto'
+import { KeyObject } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import path from 'node:path'
@@ -13,7 +13,7 @@ const ecdsa = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 
 export interface Issued {
   readonly name: string
-  readonly keys: webcrypto.CryptoKeyPair
+  readonly keys: CryptoKeyPair
   readonly pem: string
 }
 
@@ -27,12 +27,12 @@ export interface IssueOptions {
   /** Subject alternative names in place of `host`. */
   readonly altNames?: x509.JsonGeneralNames
   readonly usages?: readonly ('serverAuth' | 'clientAuth')[]
-  readonly keys?: webcrypto.CryptoKeyPair
+  readonly keys?: CryptoKeyPair
 }
 
 export async function issue(name: string, options: IssueOptions = {}): Promise<Issued> {
   const { by, isCa = !by, days = [-30, 365], host = '127.0.0.1', usages = ['serverAuth', 'clientAuth'] } = options
-  const keys = options.keys ?? (await webcrypto.subtle.generateKey(ecdsa, true, ['sign', 'verify']))
+  const keys = options.keys ?? (await crypto.subtle.generateKey(ecdsa, true, ['sign', 'verify']))
   const ofLeaf = [
     new x509.ExtendedKeyUsageExtension(usages.map((usage) => x509.ExtendedKeyUsage[usage])),
     new x509.SubjectAlternativeNameExtension(

@@ -5,7 +5,7 @@
  * A test that takes its number of runs from `runs` does a tenth of them, unless MESHMQ_RUNS is `all`.
  */
 import process from 'node:process'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const FIXED_SEED = 7
 const { MESHMQ_PROPERTY_SEED: wanted, MESHMQ_RUNS: share } = process.env

@@ -37,7 +37,7 @@ export class Redriver extends Actor {
     const queue = client.queue(REDRIVEN)
     await queue.declare()
     await Promise.all(Array.from({ length: LETTERS }, (_, i) => queue.send(i)))
-    for (let left = LETTERS; left > 0; ) {
+    for (let left = LETTERS; left > 0;) {
       const messages = await queue.receive({ max: left, waitMs: 1_000 })
       await Promise.all(messages.map((message) => message.reject()))
       left -= messages.length

@@ -256,7 +256,7 @@ async function checkImport({ admin }: Client, file: Definitions, prune: readonly
 it('The diff is empty after an import and for a fresh export, and names what the import creates and removes', async () => {
   const changes: DefinitionChange[] = []
   let [tried, refused] = [0, 0]
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(fc.tuple(definitions, prunes), { minLength: 4, maxLength: 4 }),
     async (steps) => {
       const mesh = await TestMesh.start()

@@ -3,6 +3,7 @@ import { checkArrows, checkCycles, checkFolderSizes, FOLDER_FILES_MAX } from './
 import { checkAnchors, checkLimits, checkLogMessages, checkPaths, checkQuotes, checkTable } from './documents.ts'
 import { checkPurity } from './purity.ts'
 import {
+  checkAwaitedProperties,
   checkDeadExports,
   checkDeadFiles,
   checkDefaultExports,
@@ -167,10 +168,15 @@ describe('the checks of shape', () => {
   })
 
   it('reject properties that do not use the fixed seed', () => {
-    const text = "import fc from 'fast-check'"
+    const text = "import * as fc from 'fast-check'"
     expect(
       checkPropertySeed(sourcesOf({ 'test/support/property.ts': text, 'test/raft/x.test.ts': text })),
     ).toHaveLength(1)
+  })
+
+  it('reject a property that is not awaited', () => {
+    const sources = sourcesOf({ 'test/a.test.ts': 'fc.assert(p)', 'test/b.test.ts': 'await fc.assert(p)' })
+    expect(checkAwaitedProperties(sources)).toEqual(['test/a.test.ts calls fc.assert without await'])
   })
 
   it('reject the number of a trap that is not on the list', () => {

@@ -31,6 +31,13 @@ export function checkPropertySeed(sources: Sources): string[] {
     .map(({ path }) => `${path} imports fast-check directly instead of through test/support/property.ts`)
 }
 
+/** A property that is not awaited cannot fail its test. */
+export function checkAwaitedProperties(sources: Sources): string[] {
+  return [...sources.values()]
+    .filter(({ path, text }) => !path.startsWith('test/tidy') && /(?<!await )fc\.assert\(/.test(text))
+    .map(({ path }) => `${path} calls fc.assert without await`)
+}
+
 export function checkDefaultExports(sources: Sources): string[] {
   const problems: string[] = []
   for (const source of sources.values()) {

@@ -21,10 +21,10 @@ test('characters that the cluster forbids become % and hex digits', () => {
   expect(encodeName(Array(40).fill('w').join('.'))).toBe(`${Array(32).fill('w').join('.')}${'%2Ew'.repeat(8)}`)
 })
 
-test('every name of AMQP comes back from a name that the cluster accepts', () => {
+test('every name of AMQP comes back from a name that the cluster accepts', async () => {
   const part = fc.oneof(fc.constantFrom('.', '%', '2', 'E', '*', '#', ' ', '\u0000'), fc.string({ unit: 'binary' }))
   const name = fc.array(part, { minLength: 1, maxLength: 60 }).map((parts) => parts.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(name, (original) => {
       fc.pre(original !== '' && !hasLoneSurrogate(original))
       const encoded = encodeName(original)

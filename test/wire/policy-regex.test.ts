@@ -27,7 +27,7 @@ const { expression } = fc.letrec<{ expression: string; piece: string }>((tie) =>
 }))
 
 describe('the regular expression of a policy', () => {
-  it("matches what JavaScript's engine matches", () => {
+  it("matches what JavaScript's engine matches", async () => {
     const names = fc.array(fc.string({ unit: fc.constantFrom(...'aabAB.-1'), maxLength: 6 }), { minLength: 8 })
     const property = fc.property(expression, fc.boolean(), names, (source, ignoresCase, names) => {
       const [ours, theirs] = [
@@ -38,7 +38,7 @@ describe('the regular expression of a policy', () => {
         names.filter((name) => theirs.test(name)),
       )
     })
-    fc.assert(property, { numRuns: runs(5000) })
+    await fc.assert(property, { numRuns: runs(5000) })
   })
 
   it.each([

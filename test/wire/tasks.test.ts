@@ -76,7 +76,7 @@ it('Long names and arguments are cut', () => {
   expect(textOf(JSON.stringify({ class: long, jid: '5f', args: [long] }))!.length).toBeLessThan(2_300)
 })
 
-it('Other messages are no tasks, even if their bodies cannot be decoded', () => {
+it('Other messages are no tasks, even if their bodies cannot be decoded', async () => {
   const unreadable = {
     get body(): never {
       throw new SyntaxError('bad JSON')
@@ -85,7 +85,7 @@ it('Other messages are no tasks, even if their bodies cannot be decoded', () => 
   expect(taskOf(unreadable)).toBeUndefined()
   for (const body of ['{', 'eye', { task: 'a' }, { class: 'A', args: [] }]) expect(textOf(body)).toBeUndefined()
   const isNoTask = (body: unknown) => taskOf({ body }) === undefined
-  fc.assert(fc.property(fc.oneof(fc.anything(), fc.json(), fc.uint8Array()), isNoTask), { numRuns: runs(1_000) })
+  await fc.assert(fc.property(fc.oneof(fc.anything(), fc.json(), fc.uint8Array()), isNoTask), { numRuns: runs(1_000) })
 })
 
 it("A long chain of Laravel's jobs does not show as arguments", () => {

@@ -156,7 +156,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
   const messages = rows + ROW_BYTES * count
   if (messages > frame.length) throw new RangeError('the deliver frame is cut short')
   const topics: string[] = []
-  for (let at = HEADER_BYTES; at < rows; ) {
+  for (let at = HEADER_BYTES; at < rows;) {
     const length = view.getUint16(at, true)
     topics.push(decoder.decode(frame.subarray(at + 2, at + 2 + length)))
     at += 2 + length

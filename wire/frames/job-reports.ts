@@ -66,7 +66,7 @@ export function writeReports(frame: Uint8Array, view: DataView, start: number, r
  */
 export function readReports(view: DataView, start: number, end: number): JobReports | undefined {
   const reports = new Map<number, JobReport>()
-  for (let at = start, last = -1; at < end; ) {
+  for (let at = start, last = -1; at < end;) {
     if (at + HEAD_BYTES > end) return undefined
     const item = view.getUint16(at, true)
     const length = view.getUint32(at + 4, true)

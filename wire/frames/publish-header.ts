@@ -14,10 +14,7 @@ import { FrameKind, type FrameStamp, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHea
 import { limits } from '../limits.ts'
 
 export type PublishKind =
-  | typeof FrameKind.publish
-  | typeof FrameKind.batch
-  | typeof FrameKind.pipeline
-  | typeof FrameKind.flow
+  typeof FrameKind.publish | typeof FrameKind.batch | typeof FrameKind.pipeline | typeof FrameKind.flow
 
 const EXTENDED_FRAME_VERSION = 2
 /**

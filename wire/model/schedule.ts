@@ -58,15 +58,7 @@ export interface ScheduleDefinition extends ScheduleRule {
  * - `late`: a run is overdue for another reason, such as a full disk.
  */
 export type ScheduleProblemKind =
-  | 'forbidden'
-  | 'unroutable'
-  | 'skipped'
-  | 'orphaned'
-  | 'full'
-  | 'never'
-  | 'clock'
-  | 'unreadable'
-  | 'late'
+  'forbidden' | 'unroutable' | 'skipped' | 'orphaned' | 'full' | 'never' | 'clock' | 'unreadable' | 'late'
 
 export interface ScheduleProblem {
   readonly kind: ScheduleProblemKind

@@ -14,7 +14,7 @@ export function topicMatches(pattern: string, topic: string): boolean {
    */
   let resumePart = -1
   let resumeWord = 0
-  for (let word = 0; word < words.length; ) {
+  for (let word = 0; word < words.length;) {
     if (parts[part] === '#') {
       resumePart = ++part
       resumeWord = word

@@ -276,15 +276,7 @@ export interface LoadedOffsets {
  * | `prefixed` | missing. A new list or stream of this name would be kept in memory |
  */
 export type KeyForm =
-  | 'none'
-  | 'resident'
-  | 'list'
-  | 'stream'
-  | 'logged'
-  | 'oversized'
-  | 'object'
-  | 'emptied'
-  | 'prefixed'
+  'none' | 'resident' | 'list' | 'stream' | 'logged' | 'oversized' | 'object' | 'emptied' | 'prefixed'
 
 /**
  * Whether list or stream commands (`family`) use an in-memory value for a key that is stored in this `form`. Otherwise

@@ -52,7 +52,7 @@ export class JsonEncoder {
   }
 
   #step(): EncodedValue | undefined {
-    for (const end = this.#at + STEP_CHARS; this.#at < end; ) {
+    for (const end = this.#at + STEP_CHARS; this.#at < end;) {
       if (this.#expectsValue) {
         this.#value()
         continue

@@ -58,7 +58,7 @@ async function openAmqp(leader: Leader): Promise<(channel: number, ...methods: M
     commands.read(type, payload)
     return true
   })
-  socket.on('data', (chunk) => frames.push(chunk))
+  socket.on('data', (chunk: Buffer) => frames.push(chunk))
   const writer = new FrameWriter(AMQP_FRAME_MAX)
   const call = (channel: number, ...methods: Method[]) => {
     for (const method of methods) writer.method(channel, method, undefined)

@@ -229,7 +229,7 @@ export async function readCluster(session: Session, signal: AbortSignal | undefi
   const queues: DefinedQueue[] = []
   const schedules: ScheduleDefinition[] = []
   let first: Part | undefined
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const part: Part = await session.requests.query('definitions', { name: after, consistent: true }, { signal })
     first ??= part
     queues.push(...part.queues.map(withSortedSettings))

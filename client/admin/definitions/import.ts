@@ -393,7 +393,7 @@ function deadLetterQueuesFirst(queues: readonly Queue[]): Set<Queue> {
   const ordered = new Set<Queue>()
   for (const first of queues) {
     const chain = new Set<Queue>()
-    for (let at: Queue | undefined = first; at !== undefined && !ordered.has(at) && !chain.has(at); ) {
+    for (let at: Queue | undefined = first; at !== undefined && !ordered.has(at) && !chain.has(at);) {
       chain.add(at)
       const next: unknown = at.settings?.deadLetter
       at = typeof next === 'string' ? byName.get(next) : undefined

@@ -240,7 +240,7 @@ class KafkaClient implements WorkloadClient {
     for (const partition of PARTITIONS) {
       const end = await this.#consumer.end(node, partition)
       if (end === undefined) return NO_RESPONSE
-      for (let offset = this.#replayed.get(partition) ?? 0; offset < end; ) {
+      for (let offset = this.#replayed.get(partition) ?? 0; offset < end;) {
         if (performance.now() > lateMs) return { type: 'fail', error: `NotRead: ${partition} from ${offset} to ${end}` }
         const next = await this.#consumer.fetch({ node, partition, isCommitted }, offset, REPLAY_BYTES)
         if (next === undefined) return NO_RESPONSE

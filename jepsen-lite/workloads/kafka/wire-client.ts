@@ -64,7 +64,7 @@ export class WireClient {
       this.#waiting.shift()!.resolve(frame)
       return true
     })
-    socket.on('data', (chunk) => reader.push(chunk))
+    socket.on('data', (chunk: Buffer) => reader.push(chunk))
     this.closed = new Promise<void>((resolve) => socket.once('close', () => resolve())).then(() => {
       for (const { reject } of this.#waiting.splice(0)) reject(new Error('the connection has closed'))
     })
@@ -140,7 +140,7 @@ export class WireClient {
   /** Fetches up to the end of the partition. */
   async readAll(topic: string, from = 0, options: FetchOptions = {}): Promise<FetchedRecord[]> {
     const all: FetchedRecord[] = []
-    for (let offset = from; ; ) {
+    for (let offset = from; ;) {
       const { errorCode, records, next } = await this.fetch(topic, offset, options)
       if (errorCode !== 0) throw new Error(`the fetch at ${offset} has failed with ${errorCode}`)
       if (next === undefined) return all
@@ -258,7 +258,7 @@ export function openBatches(bytes: Buffer) {
   const markers: number[] = []
   const codecs: number[] = []
   let next: number | undefined
-  for (const all = new ByteReader(bytes); all.left > 0; ) {
+  for (const all = new ByteReader(bytes); all.left > 0;) {
     const firstOffset = all.int64()
     let from = new ByteReader(all.take(all.int(4)))
     from.skip(9)

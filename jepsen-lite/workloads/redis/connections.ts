@@ -20,8 +20,7 @@ const OPTIONS = {
 
 /** `fail`: the command was not sent, or has got an error reply. */
 export type Outcome<T> =
-  | { readonly type: 'ok'; readonly result: T }
-  | { readonly type: 'fail' | 'info'; readonly error: string }
+  { readonly type: 'ok'; readonly result: T } | { readonly type: 'fail' | 'info'; readonly error: string }
 
 export async function loadIoredis(): Promise<typeof Redis> {
   const loaded = await import('ioredis').catch((cause: unknown) => {

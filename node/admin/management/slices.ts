@@ -26,7 +26,7 @@ async function mergedHalves<T>(items: readonly T[], compare: (a: T, b: T) => num
 }
 
 function* merge<T>(left: readonly T[], right: readonly T[], compare: (a: T, b: T) => number): Iterable<T> {
-  for (let l = 0, r = 0; l < left.length || r < right.length; ) {
+  for (let l = 0, r = 0; l < left.length || r < right.length;) {
     const isLeft = r === right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0)
     yield isLeft ? left[l++]! : right[r++]!
   }

@@ -54,9 +54,7 @@ export interface Comparison extends ComparedClaims, BucketIdentity {
  * ownership markers (claims) in the store decides this.
  */
 type StoreState =
-  | { readonly kind: 'unknown' }
-  | { readonly kind: 'other' }
-  | { readonly kind: 'ours'; readonly bucket: string }
+  { readonly kind: 'unknown' } | { readonly kind: 'other' } | { readonly kind: 'ours'; readonly bucket: string }
 
 export class Claims {
   /**

@@ -50,7 +50,7 @@ export class MultipartUpload {
 
   /** The caller must not reuse the buffer. */
   async write(bytes: Uint8Array): Promise<void> {
-    for (let rest = bytes; rest.length > 0; ) {
+    for (let rest = bytes; rest.length > 0;) {
       const room = partBytesAt(this.#position) - this.#bufferedBytes
       if (room === 0) {
         await this.#startPart()

@@ -142,7 +142,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
 
 /** No backoff is needed, since each attempt fails only after a timeout. */
 async function retryWhileDown(attempt: () => Promise<Client>): Promise<Client> {
-  for (let printed = ''; ; ) {
+  for (let printed = ''; ;) {
     try {
       return await attempt()
     } catch (error) {

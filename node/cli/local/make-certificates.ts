@@ -5,7 +5,7 @@
  * The npm packages that this file imports are large, so commands load it only when they need it.
  */
 import 'reflect-metadata'
-import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto'
+import { createPrivateKey, KeyObject } from 'node:crypto'
 import { isIP } from 'node:net'
 import {
   AuthorityKeyIdentifierExtension,
@@ -103,16 +103,16 @@ function kindOf(altName: string): 'ip' | 'url' | 'email' | 'dns' {
   return altName.includes('@') ? 'email' : 'dns'
 }
 
-function makeKeys(): Promise<webcrypto.CryptoKeyPair> {
-  return webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
+function makeKeys(): Promise<CryptoKeyPair> {
+  return crypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
 }
 
-function readKey(pem: string): Promise<webcrypto.CryptoKey> {
+function readKey(pem: string): Promise<CryptoKey> {
   const der = createPrivateKey(pem).export({ type: 'pkcs8', format: 'der' })
-  return webcrypto.subtle.importKey('pkcs8', der, algorithm, false, ['sign'])
+  return crypto.subtle.importKey('pkcs8', der, algorithm, false, ['sign'])
 }
 
-function issued(certificate: X509Certificate, { privateKey }: webcrypto.CryptoKeyPair): Issued {
+function issued(certificate: X509Certificate, { privateKey }: CryptoKeyPair): Issued {
   const key = KeyObject.from(privateKey).export({ type: 'pkcs8', format: 'pem' })
   return { cert: `${certificate.toString('pem')}\n`, key: String(key) }
 }

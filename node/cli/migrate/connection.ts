@@ -162,7 +162,7 @@ export async function allOf<Value>(promises: readonly Promise<Value>[]): Promise
 
 /** Repeats idempotent work, with backoff, while a server is unreachable or has no leader. */
 export async function retrying<Value>(work: () => Promise<Value>): Promise<Value> {
-  for (let waitedMs = 0; ; ) {
+  for (let waitedMs = 0; ;) {
     try {
       return await work()
     } catch (error) {

@@ -89,7 +89,7 @@ export async function readKeys(
   visit: (key: Key, index: number) => Promise<void>,
 ): Promise<void> {
   const { connection, pager, server, mayHaveFieldTtls: readsFieldTtls } = database
-  for (let first = 0; first < names.length; ) {
+  for (let first = 0; first < names.length;) {
     const keys = await pager.next((count) => {
       const elements = Math.min(count, FIRST_PAGE_ELEMENTS)
       const batch = names.slice(first, first + count)
@@ -111,7 +111,7 @@ export async function readPages(
   let page = firstPage
   if (isReversed && page.next !== undefined) page = { parts: [], next: list({ connection, name }, 0, true) }
   else if (isReversed) page = { parts: [{ kind: 'rows', rows: rowsOf(page).toReversed() }] }
-  for (const pager = new Pager(connection, PAGE_ELEMENTS_MAX); ; ) {
+  for (const pager = new Pager(connection, PAGE_ELEMENTS_MAX); ;) {
     await visit(page.parts)
     const { next } = page
     if (next === undefined) return

@@ -4,9 +4,9 @@
  * V8 lets a heap grow by a share of its size, and counts new buffers as growth. A node has a small heap, and all its
  * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
- * This file raises that share with V8's flag `--heap-growing-percent`. On Node 24 it also lifts V8's separate limit on
- * new buffers, and keeps the young generation as small as on Node 20. And it keeps short-lived objects out of the old
- * generation. Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
+ * This file raises that share with V8's flag `--heap-growing-percent`. It also lifts V8's separate limit on new buffers,
+ * keeps the young generation small, and keeps short-lived objects out of the old generation.
+ * Flags apply to the whole process, so only `meshmq start` sets them, and an embedded node does not.
  */
 import { totalmem } from 'node:os'
 import { PerformanceObserver } from 'node:perf_hooks'
@@ -26,15 +26,8 @@ const POLL_MS = 1_000
  * `--heap-growing-percent`.
  */
 const BUFFERS_FLAG = 'external-memory-accounted-in-global-limit'
-/** The only Node version on which `BUFFERS_FLAG` is set. Node 20 lacks that V8 flag, and later ones may change it. */
-const BUFFERS_FLAG_NODE_MAJOR = 24
-/** V8 doubles a semi-space up to 16 MiB on Node 20, and up to 64 MiB on Node 24. The young generation has two. */
+/** V8 would double a semi-space up to 32 MiB. The young generation has two. */
 const SEMI_SPACE_BYTES = 16 * 1024 * 1024
-/**
- * V8 collects the young generation when new buffers have four times this many MiB. It is 32 by default on Node 24, so
- * a node that allocates little besides buffers would hold 128 MiB of dead ones. Node 20 has this value.
- */
-const BUFFERS_CAPACITY_MIB = 8
 /** In a larger heap, each collection of the young generation takes longer, and its size matters less. */
 const SMALL_HEAP_BYTES = 256 * 1024 * 1024
 const SPARE_BYTES_MIN = 1024 * 1024 * 1024
@@ -43,7 +36,7 @@ const PRETENURING_FLAG = 'allocation-site-pretenuring'
  * The major versions of Node on which changing V8 flags at run time was tested. Node does not guarantee that this
  * works, so other versions keep V8's default garbage collection. ADR 11 says how to test a further version.
  */
-const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
+const TESTED_NODE_MAJORS: readonly number[] = [26]
 
 /**
  * Returns the percentage by which a heap of this size may grow before the next collection. 0 leaves the choice to V8,
@@ -86,10 +79,10 @@ export function keepHeapHeadroom(): void {
 
 /**
  * Keeps the V8 flag `BUFFERS_FLAG` set while memory use is well below the heap budget and the memory of the container
- * and the machine. Does nothing except on Node 24, or if the operator has passed the flag or its negation to Node.
+ * and the machine. Does nothing on an untested version of Node, or if the operator has passed the flag or its negation to Node.
  */
 export function keepBufferHeadroom(heapBudgetBytes = 0): void {
-  if (Number.parseInt(process.versions.node, 10) !== BUFFERS_FLAG_NODE_MAJOR || isChosenByOperator(BUFFERS_FLAG)) return
+  if (!isTestedNode() || isChosenByOperator(BUFFERS_FLAG)) return
   const limits = [heapBudgetBytes, heapLimitBytes(), process.constrainedMemory(), totalmem()]
   const limitBytes = Math.min(...limits.filter((bytes) => bytes > 0))
   let isSet = false
@@ -104,13 +97,12 @@ export function keepBufferHeadroom(heapBudgetBytes = 0): void {
 }
 
 /**
- * Limits the young generation's buffers, and stops its growth at `SEMI_SPACE_BYTES` while the heap is small. V8 reads
+ * Stops the growth of the young generation at `SEMI_SPACE_BYTES` while the heap is small. V8 reads
  * `--max-semi-space-size` only when the process starts, so this sets the factor of growth to 1 instead. Does nothing
- * except on Node 24, or if the operator has passed a flag for the young generation's size to Node.
+ * on an untested version of Node, or if the operator has passed a flag for the young generation's size to Node.
  */
 export function limitYoungGeneration(): void {
-  if (Number.parseInt(process.versions.node, 10) !== 24 || ['semi-space', 'new-space'].some(isChosenByOperator)) return
-  setFlagsFromString(`--scavenger-max-new-space-capacity-mb=${BUFFERS_CAPACITY_MIB}`)
+  if (!isTestedNode() || ['semi-space', 'new-space'].some(isChosenByOperator)) return
   let mayGrow = true
   const adapt = () => {
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')!

@@ -5,12 +5,10 @@
  */
 
 /** The oldest supported version of Node, the same as `engines` in package.json. */
-const MAJOR = 20
-const MINOR = 19
+const MAJOR = 26
 
 /** `version` is process.versions.node. Returns undefined if that Node is new enough. */
 export function problemOfNode(version: string): string | undefined {
-  const [major = 0, minor = 0] = version.split('.').map(Number)
-  if (major > MAJOR || (major === MAJOR && minor >= MINOR)) return undefined
-  return `meshmq needs Node ${MAJOR}.${MINOR} or later, this is Node ${version}: install a newer one (https://nodejs.org)`
+  if (Number.parseInt(version, 10) >= MAJOR) return undefined
+  return `meshmq needs Node ${MAJOR} or later, this is Node ${version}: install a newer one (https://nodejs.org)`
 }

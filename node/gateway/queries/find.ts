@@ -109,7 +109,7 @@ export async function findMessage(
   const found = likely === undefined ? [] : await copiesIn(likely)
   if (found.length > 0) return await finish(likely!, found)
   const endMs = clock.now() + SEARCH_MS
-  for (let next = from; next <= to; ) {
+  for (let next = from; next <= to;) {
     if (next > from && clock.now() >= endMs) return answer({ rest: { from: next, to }, copies: [] })
     const entries = await bodies.read(next)
     if (entries.length === 0) break
@@ -126,7 +126,7 @@ export async function findMessage(
 
 /** Yields log indexes, starting at `first`, of the entries that may hold backfilled messages of a queue. */
 async function* backfilledEntries({ queues }: Machine, clock: Clock, first: number): AsyncGenerator<number> {
-  for (let indexes = queues.nextBackfilledEntries(first); indexes.length > 0; ) {
+  for (let indexes = queues.nextBackfilledEntries(first); indexes.length > 0;) {
     yield* indexes
     await nextTurn(clock)
     indexes = queues.nextBackfilledEntries(indexes.at(-1)! + 1)

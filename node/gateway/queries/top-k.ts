@@ -47,7 +47,7 @@ export class TopK<T> {
 
   #siftUp(): void {
     const heap = this.#heap
-    for (let index = heap.length - 1; index > 0; ) {
+    for (let index = heap.length - 1; index > 0;) {
       const parent = (index - 1) >> 1
       if (!this.#isBefore(heap[parent]!, heap[index]!)) return
       this.#swap(parent, index)
@@ -57,7 +57,7 @@ export class TopK<T> {
 
   #siftDown(): void {
     const heap = this.#heap
-    for (let index = 0; ; ) {
+    for (let index = 0; ;) {
       const left = 2 * index + 1
       if (left >= heap.length) return
       const right = left + 1

@@ -47,8 +47,7 @@ export type Chain =
   | { readonly lostUntil: number }
 
 type Link =
-  | { readonly message: OutgoingDelivery; readonly previous: number | undefined }
-  | { readonly lostUntil: number }
+  { readonly message: OutgoingDelivery; readonly previous: number | undefined } | { readonly lostUntil: number }
 
 export async function readChain(source: ChainSource, { stream, key, from, end, last }: ChainQuery): Promise<Chain> {
   const messages: OutgoingDelivery[] = []

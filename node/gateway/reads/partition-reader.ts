@@ -177,7 +177,7 @@ export class PartitionReader {
   ): Promise<Uint8Array[]> {
     const messages: Uint8Array[] = []
     const left = ranges.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
-    for (let first = 0; first < left.length; ) {
+    for (let first = 0; first < left.length;) {
       const page = await this.#logged(left.slice(first, first + RANGES_PER_READ))
       if (page.isLost)
         throw new MeshError('OffsetGone', 'a message is lost permanently: its log entry is damaged on every node')
@@ -200,7 +200,7 @@ export class PartitionReader {
    */
   async *pinnedRanges(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRange | AcceptedLoss> {
     const size = decodedBytesOf(segment) / (segment.next - segment.first)
-    for (let offset = first; offset < end; ) {
+    for (let offset = first; offset < end;) {
       const bytes = Math.min(PAGE_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
       const read = await readDecoded(this.#options.segments(), {
         segment,

@@ -208,7 +208,7 @@ export class RedisGateway {
     )
     const all: Entry[][] = []
     let taken = 0
-    for (let number = 0; number < ranges.length; ) {
+    for (let number = 0; number < ranges.length;) {
       const { count, id, logRange, segment } = ranges[number]!
       const end = endOfAdjacent(ranges, number)
       const adjacent = ranges.slice(number, end)

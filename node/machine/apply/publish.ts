@@ -220,7 +220,7 @@ function publishFrom(
   const authorize = publishAuthorizer(state, session)
   const checksOptions = hasClaims(session.user)
   const routes: (Route | RoutingRejection | undefined)[] = []
-  for (let i = from; i < count; ) {
+  for (let i = from; i < count;) {
     if (context.routing <= 0) return i
     const topic = frame.topicNumber(i)
     // The messages of a range may differ in key and priority, which `denyOptions` checks.
@@ -316,7 +316,7 @@ function publishChecked(
   const mayBeHeld = mode !== 0 || (frame.hasDedupIds && queues[0]?.jobIds !== undefined)
   const isFast = invalid === undefined && !reportsPositions && !mayBeHeld && isFastRoute(state, routed, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic) + ownDedupId(session.user, '')) : undefined
-  for (let i = from; i < rangeEnd; ) {
+  for (let i = from; i < rangeEnd;) {
     if (isFast) i = publishFast(context, session, frame, i, rangeEnd, queues, name, attributes?.dedupMs)
     if (i === rangeEnd || (i > from && context.routing <= 0)) return i
     if ((target !== undefined || reportsPositions || mode !== 0) && !canRetainOutcome(state, session)) return i

@@ -68,7 +68,7 @@ export class ReadyList {
   *fromBack(): Generator<MessageRange> {
     yield* this.#ready.fromBack()
     for (const messages of [this.#returned, this.#front]) {
-      for (const copy = messages?.snapshot(); copy !== undefined && copy.length > 0; ) yield copy.takeLast()
+      for (const copy = messages?.snapshot(); copy !== undefined && copy.length > 0;) yield copy.takeLast()
     }
   }
 

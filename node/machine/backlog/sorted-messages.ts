@@ -148,7 +148,7 @@ export class SortedMessages {
   *after(skipped: number): Generator<MessageRange> {
     let left = skipped
     for (const heap of this.#heaps) {
-      for (let copy = left < heap.length ? heap.snapshot() : undefined, passed = 0; copy?.length; ) {
+      for (let copy = left < heap.length ? heap.snapshot() : undefined, passed = 0; copy?.length;) {
         const range = copy.take()
         if (passed + range.count > left) yield afterFirst(range, Math.max(0, left - passed))
         passed += range.count

@@ -29,7 +29,7 @@ export function normalizeRanges(ranges: Ranges): Ranges {
 /** Returns the numbers that are in both sets, which must be normalized. */
 export function intersectRanges(a: Ranges, b: Ranges): Ranges {
   const both: Range[] = []
-  for (let i = 0, j = 0; i < a.length && j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length && j < b.length;) {
     const endA = a[i]![0] + a[i]![1]
     const endB = b[j]![0] + b[j]![1]
     const first = Math.max(a[i]![0], b[j]![0])

@@ -64,7 +64,7 @@ export function requeueDelivered(
   // Deliveries that may have reached a handler are requeued separately from the others. `sameEnd` is the row at which
   // the current run of one kind ends.
   let sameEnd = handedOver === undefined ? endRow : firstRow
-  for (let row = firstRow; row < endRow && !queue.deleted; ) {
+  for (let row = firstRow; row < endRow && !queue.deleted;) {
     if (handedOver !== undefined && row === sameEnd) sameEnd = sameRangeEnd(open, handedOver, row, endRow)
     const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRange(handedOver, open.deliveryAt(row)))
     const range = open.rangeAt(row, sameEnd)
@@ -100,7 +100,7 @@ export function removeDelivered(
     for (let row = firstRow; row < endRow; row++) queue.jobIds?.free(open.rangeAt(row, row + 1))
   }
   if (isRejected) {
-    for (let row = firstRow; row < endRow; ) {
+    for (let row = firstRow; row < endRow;) {
       const range = open.rangeAt(row, endRow)
       queue.backlog.release(range.metadata, range.count)
       makeDeadLetters(context, queue, range, 'rejected', error, consumer.session.protocol)

@@ -120,7 +120,7 @@ export function countsBytes(state: State, queue: Queue): boolean {
  * range's first message in the frame.
  */
 export function* rangesBySize(frame: PublishFrame, first: number, range: MessageRange): IterableIterator<MessageRange> {
-  for (let i = 0; i < range.count; ) {
+  for (let i = 0; i < range.count;) {
     const bytes = roundedSize(frame.countedSize(first + i))
     let end = i + 1
     while (end < range.count && roundedSize(frame.countedSize(first + end)) === bytes) end++

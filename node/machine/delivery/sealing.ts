@@ -94,7 +94,7 @@ export function sealOldest(context: ApplyContext, stream: Stream, number: number
   const partition = stream.partitions[number]!
   const { tail } = partition
   recordUnmatchedInPartition(context, stream, number)
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const fitting = (segment: StreamSegment) => {
       const stored = partitionPoint(left, (i) => fits(state, stream, extended(segment, tail.oldest(i + 1), index)))
       return fittingWhenDecoded(segment, tail, stored)

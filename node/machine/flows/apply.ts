@@ -82,7 +82,7 @@ export function applyFlow(
     if (hasChildren(shapes, i)) job.state = 'blocked'
     setQueue(job, queue)
   }
-  for (let i = 0, alikeEnd = 0, orderedEnd = 0; i < count; ) {
+  for (let i = 0, alikeEnd = 0, orderedEnd = 0; i < count;) {
     const { routed, attributes, name } = messages[i]!
     if (i === alikeEnd) alikeEnd = frame.rangeEnd(i)
     if (i === orderedEnd) orderedEnd = frame.orderedEnd(i, alikeEnd)

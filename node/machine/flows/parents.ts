@@ -22,7 +22,7 @@ import { endRemoval, finishDroppedJobs, finishJob, isBlocked, isBlockedAgain, is
 export function continueFlows(context: ApplyContext): void {
   const { unblocked, due } = context.state.flows
   sweep(context.state)
-  for (let work = 0; work < FLOW_WORK_PER_ENTRY_MAX && due.first !== undefined; ) {
+  for (let work = 0; work < FLOW_WORK_PER_ENTRY_MAX && due.first !== undefined;) {
     const job = due.first
     if (job.nextRemoval > 0) work += removeNextDescendant(context, job)
     else {
@@ -42,7 +42,7 @@ export function continueFlows(context: ApplyContext): void {
  * that has gone back to waiting for its children.
  */
 function sweep(state: State): void {
-  for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax; ) {
+  for (let visited = 0; state.flows.sweeps > 0 && visited < limits.flowJobsPerSweepMax;) {
     const jobs = state.flows.nextToSweep()?.jobs ?? []
     visited += jobs.length
     finishDroppedJobs(state, jobs)

@@ -237,7 +237,7 @@ function expireRows(
   const { reportsStarts, started, kept, open } = consumer
   const isFailure = (row: number) =>
     !reportsStarts || row === forcedFailureRow || started.has(open.deliveryAt(row)) || kept.has(open.deliveryAt(row))
-  for (let row = firstRow; row < endRow; ) {
+  for (let row = firstRow; row < endRow;) {
     const first = row
     const hasFailed = isFailure(first)
     while (row < endRow && isFailure(row) === hasFailed) row++

@@ -133,7 +133,7 @@ function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: D
   for (const { returned, ready } of lists) {
     if (returned !== undefined && fitsList(returned.first!, filter)) yield* listSorted(returned, page, rankOf, offer)
     ready?.skipWhile((range) => page.isPassed(rankOf(range), range))
-    for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
+    for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most;) {
       const range = ready.next()
       // All dead letters in one list have the same source queue and reason. If one fails the filter, all do.
       if (!fits(range, filter)) break

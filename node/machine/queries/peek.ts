@@ -37,7 +37,7 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
   const keyedDeadLetters = backlog.sqsDeadLetters?.keyed.snapshot() ?? []
   const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...possiblePoison]
   for (const heap of heaps) {
-    for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
+    for (let left = most; heap !== undefined && heap.length > 0 && left > 0;) {
       const range = heap.take()
       // All messages of a list have the same source queue and reason, so skip the list at the first mismatch with the
       // filter.
@@ -48,7 +48,7 @@ export function oldestRanges({ backlog }: Queue, most: number, filter: DeadLette
     }
   }
   for (const { ready } of lists) {
-    for (let left = most; ready !== undefined && ready.left > 0 && left > 0; ) {
+    for (let left = most; ready !== undefined && ready.left > 0 && left > 0;) {
       const range = ready.next()
       // All dead letters in one list have the same source queue and reason. If one fails the filter, all do.
       if (!fits(range, filter)) break

@@ -119,7 +119,7 @@ export function applyTransactions(
   let message = 0
   state.workUnits += unblockPop(state, session)
   dropOldCredits(state)
-  for (let mayBatch = !flags.isDiskFull && flags.attempt === 'short'; applied.length < transactions.length; ) {
+  for (let mayBatch = !flags.isDiskFull && flags.attempt === 'short'; applied.length < transactions.length;) {
     const transaction = transactions[applied.length]!
     const { commands, contents, operations, conditions, sealed = [] } = transaction
     const mayCreateStore = (commands ?? contents) !== undefined && storeOf(state) === undefined

@@ -119,7 +119,7 @@ function escapeBytes(bytes: Buffer, wordsBefore: number): string {
 /** Decodes the bytes as UTF-8. Each invalid byte becomes a lone surrogate, which `encodeName` leaves unchanged. */
 function withSurrogates(bytes: Buffer): string {
   let text = ''
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = [1, 2, 3, 4].find((each) => isUtf8(bytes.subarray(at, at + each)))
     text += length === undefined ? String.fromCharCode(SURROGATE + bytes[at]!) : bytes.toString('utf8', at, at + length)
     at += length ?? 1

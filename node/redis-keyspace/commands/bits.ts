@@ -86,7 +86,7 @@ function bitPosition(keyspace: Keyspace, args: Strings): Reply {
 function fieldsOf(meter: Meter, args: Strings): BitField[] {
   const fields: BitField[] = []
   let overflow = 'WRAP'
-  for (let i = 2; i < args.length; ) {
+  for (let i = 2; i < args.length;) {
     meter.charge(ELEMENT_UNITS)
     const action = word(args[i++])
     if (action === 'OVERFLOW') {

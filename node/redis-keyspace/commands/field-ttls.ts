@@ -90,7 +90,7 @@ function fieldOptions({ meter, nowMs }: Keyspace, args: Strings, command: 'HSETE
   let fields: Strings = []
   let expiryMs: FieldOptions['expiryMs'] | undefined
   let condition: FieldOptions['condition']
-  for (let i = 2; i < args.length; ) {
+  for (let i = 2; i < args.length;) {
     const option = word(args[i++])
     if (option === 'FIELDS') {
       if (fields.length > 0) throw error('FIELDS keyword specified multiple times')

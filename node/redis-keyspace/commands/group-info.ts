@@ -59,7 +59,7 @@ export function xpending(keyspace: Keyspace, args: Strings): Reply {
   if (options === undefined) return replies.pendingSummary(groupRow(keyspace, stream, group, 0))
   const { to, max, minIdleMs, consumer } = options
   const rows: PendingRow[] = []
-  for (let { from } = options; from <= to && rows.length < max; ) {
+  for (let { from } = options; from <= to && rows.length < max;) {
     const page = group.pendingFrom(from, minIdleMs > 0 ? PAGE_ENTRIES : Math.min(max, PAGE_ENTRIES), consumer)
     keyspace.meter.charge(ELEMENT_UNITS + STEP_UNITS * page.length)
     if (page.length === 0) break

@@ -44,7 +44,7 @@ function nameBound(arg: string, isEnd: boolean): Bound {
   // sorted. The result of `countBefore` would then depend on the shape of the tree, which differs between nodes.
   return (zset) => {
     let low = 0
-    for (let high = zset.size; low < high; ) {
+    for (let high = zset.size; low < high;) {
       const middle = (low + high) >> 1
       const { name } = zset.at(middle)
       if (isExclusive === isEnd ? name < bound : name <= bound) low = middle + 1

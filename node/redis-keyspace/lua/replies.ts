@@ -71,7 +71,7 @@ function pushAggregate(lua: Stack, { kind, items }: Aggregate, isResp3: boolean)
   lua.pushTable()
   lua.push(kind === 'set' ? 'set' : 'map')
   lua.pushTable()
-  for (let i = 0; i < items.length; ) {
+  for (let i = 0; i < items.length;) {
     pushReply(lua, items[i++]!, true)
     pushReply(lua, kind === 'set' ? true : items[i++]!, true)
     lua.setPair()
@@ -142,7 +142,7 @@ function readVerbatim(lua: Stack): Reply | undefined {
 
 function readAggregate(lua: Stack, kind: 'map' | 'set', isResp3: boolean, depth: number): Reply {
   const items: Reply[] = []
-  for (lua.push(undefined); lua.next(); ) {
+  for (lua.push(undefined); lua.next();) {
     lua.pushCopy(-2)
     items.push(popReply(lua, isResp3, depth))
     if (kind === 'map') items.push(popReply(lua, isResp3, depth))

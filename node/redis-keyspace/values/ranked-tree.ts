@@ -77,9 +77,9 @@ export class RankedTree<Key, Value = undefined> {
   /** Once `isBefore` is false for a key, it must be false for all later keys. */
   countBefore(isBefore: (key: Key) => boolean): number {
     let count = 0
-    for (let node = rootOf(this.#tree); ; ) {
+    for (let node = rootOf(this.#tree); ;) {
       let low = 0
-      for (let high = node.keys.length; low < high; ) {
+      for (let high = node.keys.length; low < high;) {
         const middle = (low + high) >> 1
         if (isBefore(node.keys[middle]!)) low = middle + 1
         else high = middle
@@ -93,7 +93,7 @@ export class RankedTree<Key, Value = undefined> {
 
   slice<Result>(start: number, end: number, map: (key: Key, value: Value) => Result): Result[] {
     const results: Result[] = []
-    for (let rank = start; rank < end; ) {
+    for (let rank = start; rank < end;) {
       const { leaf, index } = locate(this.#tree, rank)
       const count = Math.min(end - rank, leaf.keys.length - index)
       if (count <= 0) break

@@ -112,7 +112,7 @@ async function openCopyOnWrite(path: string, options?: { readonly create?: boole
     },
     async read(buffer, position) {
       if (copy !== undefined) return (await copy).read(buffer, position)
-      for (let filled = 0; ; ) {
+      for (let filled = 0; ;) {
         const { bytesRead } = await original.read(buffer, filled, buffer.length - filled, position + filled)
         filled += bytesRead
         if (bytesRead === 0 || filled === buffer.length) return filled

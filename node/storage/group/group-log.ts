@@ -225,7 +225,7 @@ export class GroupLog implements LogStorage, PlacementSink {
    * indexes. Returns at least one entry, if there is any, and stops before `bytesMax` of data is passed.
    */
   async readHeld(from: LogIndex, bytesMax: number): Promise<Entry[]> {
-    for (let next = from; ; ) {
+    for (let next = from; ;) {
       if (this.#shared.failure !== undefined) throw this.#shared.failure
       const placement = new PlacementBuilder()
       const bytes = this.held.collect(next, bytesMax, placement)

@@ -104,7 +104,7 @@ export class RetainedTable {
   purge(rowsMax: number): boolean {
     const drop = this.#drop
     if (drop === undefined) return false
-    for (let rows = 0; rows < rowsMax; ) {
+    for (let rows = 0; rows < rowsMax;) {
       const number = this.#chunkFrom(drop.from)
       const chunk = this.#chunks[number]
       if (chunk === undefined || chunk.first >= drop.before) {
@@ -219,7 +219,7 @@ export class RetainedTable {
   }
 
   #appendRows(from: RetainedChunk, row: number, to: number): void {
-    for (let at = row; at < to; ) {
+    for (let at = row; at < to;) {
       const target = this.#lastWithCapacity()
       const count = Math.min(target.freeRows, to - at)
       target.appendRows(from, at, at + count)
@@ -228,7 +228,7 @@ export class RetainedTable {
   }
 
   #appendFromLog(log: LogIndexTable, first: LogIndex, last: LogIndex): void {
-    for (let index = first; index <= last; ) {
+    for (let index = first; index <= last;) {
       const page = log.wholePage(index, last)
       const chunk = page === undefined ? this.#lastWithCapacity() : this.#addChunk(RetainedChunk.ofPage(page, index))
       const before = page === undefined ? chunk.count : 0

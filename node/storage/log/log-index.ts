@@ -191,7 +191,7 @@ export class LogIndexTable {
     to: LogIndex,
     visit: (page: IndexPage, row: number, end: number, index: LogIndex) => void,
   ): void {
-    for (let index = from; index < to; ) {
+    for (let index = from; index < to;) {
       const at = this.#rowOf(index)
       const row = at % PAGE_ENTRIES
       const end = Math.min(PAGE_ENTRIES, row + to - index)

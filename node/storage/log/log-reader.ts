@@ -79,7 +79,7 @@ export class LogReader {
   read(group: GroupId, placement: Placement, onCorrupt: OnCorrupt): Promise<Entry[]> {
     return this.#run(async () => {
       const entries: Entry[] = []
-      for (let from = 0; from < placement.indexes.length; ) {
+      for (let from = 0; from < placement.indexes.length;) {
         const span = nextSpan(placement, from)
         const bytes = await this.#readSpan(span, Buffer.allocUnsafeSlow(span.bytes))
         for (let i = span.from; i < span.to; i++) this.#decode(group, placement, i, span, bytes, entries, onCorrupt)
@@ -92,7 +92,7 @@ export class LogReader {
   /** Like `read`, but keeps no entry. It reuses its buffers, so that an idle node need not collect garbage. */
   verify(group: GroupId, placement: Placement, onCorrupt: OnCorrupt): Promise<void> {
     return this.#run(async () => {
-      for (let from = 0; from < placement.indexes.length; ) {
+      for (let from = 0; from < placement.indexes.length;) {
         const span = nextSpan(placement, from)
         const buffer = takeBuffer(span.bytes)
         const bytes = await this.#readSpan(span, Buffer.from(buffer.buffer, 0, span.bytes))

@@ -31,7 +31,7 @@ export class SegmentBytes {
   }
 
   addRows(columns: RecordColumns, from: number, to: number): void {
-    for (let row = from; row < to; ) {
+    for (let row = from; row < to;) {
       const end = endOfRange(columns, row, to)
       this.#add(columns.sequences[row] as number, bytesOf(columns, row, end))
       row = end
@@ -39,7 +39,7 @@ export class SegmentBytes {
   }
 
   takeRows(columns: RecordColumns, from: number, to: number): void {
-    for (let row = from; row < to; ) {
+    for (let row = from; row < to;) {
       const end = endOfRange(columns, row, to)
       this.#take(columns.sequences[row] as number, bytesOf(columns, row, end))
       row = end

@@ -120,7 +120,7 @@ export class SegmentPreparation {
    */
   async #fill(file: File, bytesMin: number): Promise<boolean> {
     const { segmentBytes } = this.#options
-    for (let filled = 0; filled < segmentBytes; ) {
+    for (let filled = 0; filled < segmentBytes;) {
       if (this.#abandoned || (this.#isSparse && filled >= bytesMin)) return false
       if (filled >= this.#allowed) {
         await new Promise<void>((resolve) => {

@@ -42,7 +42,7 @@ export async function readAround(
   }
   let failed = 0
   const readPieces = async (whole: Uint8Array, at: number, pieceBytes: number): Promise<number> => {
-    for (let done = 0; done < whole.length; ) {
+    for (let done = 0; done < whole.length;) {
       const start = at + done
       const piece = whole.subarray(done, done + pieceBytes - (start % pieceBytes))
       let read = piece.length

@@ -40,7 +40,7 @@ export async function* recordsOf(
   segment: StreamSegment,
   first: number,
 ): AsyncGenerator<StoredRange[]> {
-  for (let offset = Math.max(first, segment.first); offset < segment.next; ) {
+  for (let offset = Math.max(first, segment.first); offset < segment.next;) {
     const read = await reader.read(segment, offset, READ_BYTES, Number.POSITIVE_INFINITY)
     if ('lostUntil' in read)
       throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)

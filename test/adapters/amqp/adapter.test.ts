@@ -91,7 +91,7 @@ describe('a node without users and tokens', () => {
     async (first) => {
       const client = closeAfterTest(new RawClient(port))
       const answer: Buffer[] = []
-      client.socket.removeAllListeners('data').on('data', (chunk) => answer.push(chunk))
+      client.socket.removeAllListeners('data').on('data', (chunk: Buffer) => answer.push(chunk))
       client.socket.write(first)
       await client.closed()
       expect(Buffer.concat(answer)).toEqual(header)

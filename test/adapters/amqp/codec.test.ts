@@ -87,7 +87,7 @@ describe('methods', () => {
     expect(write({ channel: 1, method })).toEqual(hex('01 0001 0000000d 0032 000a 0000 0171 1a 00000000 ce'))
   })
 
-  it('arrive as they were sent, all of them, in chunks of any size', () => {
+  it('arrive as they were sent, all of them, in chunks of any size', async () => {
     const values = {
       octet: fc.nat(0xff),
       short: fc.nat(0xffff),
@@ -107,7 +107,7 @@ describe('methods', () => {
       return fc.record({ channel: fc.nat(0xffff), method, ...(hasContent && { content }) })
     })
     const commands = fc.tuple(...methods)
-    fc.assert(
+    await fc.assert(
       fc.property(commands, fc.integer({ min: 1, max: 10_000 }), (all, chunkBytes) => {
         expect(read(write(...all), chunkBytes)).toEqual(all)
       }),
@@ -136,8 +136,8 @@ describe('tables', () => {
   })).value
   const headers = fc.dictionary(fc.string({ maxLength: 20 }), value)
 
-  it('arrive as they were sent', () => {
-    fc.assert(
+  it('arrive as they were sent', async () => {
+    await fc.assert(
       fc.property(headers, (table) => {
         expect(readHeaders(writeProperties({ headers: table }))).toEqual(table)
       }),
@@ -245,9 +245,9 @@ describe('malformed bytes', () => {
     expect(codeOf(() => readProperties(Buffer.concat([hex('2000'), size, table])))).toBe(502)
   })
 
-  it('never cause anything but an AmqpError', () => {
+  it('never cause anything but an AmqpError', async () => {
     const whole = write({ channel: 1, method: publish, content: { properties: hex('0000'), body: hex('00') } })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(whole.length - 1), fc.nat(255), (place, byte) => {
         const bytes = Uint8Array.from(whole)
         bytes[place] = byte

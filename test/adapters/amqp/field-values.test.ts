@@ -35,8 +35,8 @@ describe('a short string', () => {
     fc.constantFrom(...['c3a9', 'f09f9880', 'f09f', 'eda080', 'efbbbf', 'efbfbd', 'f48fbfa9'].map(hex)),
   )
 
-  it('is a well-formed string for any bytes, and is encoded as the same bytes', () => {
-    fc.assert(
+  it('is a well-formed string for any bytes, and is encoded as the same bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 60 }), (pieces) => {
         const bytes = Buffer.concat(pieces)
         const field = Buffer.concat([Buffer.of(bytes.length), bytes])
@@ -155,13 +155,13 @@ describe('headers above frame_max', () => {
     })
   })
 
-  it('fit into the smallest frame, however many there are and however long the other properties are', () => {
+  it('fit into the smallest frame, however many there are and however long the other properties are', async () => {
     const texts = Object.entries(propertyTable).filter(([, type]) => type === 'shortstr')
     const others = { ...Object.fromEntries(texts.map(([name]) => [name, 'x'.repeat(255)])), timestamp: 1, priority: 1 }
     const size = { size: 'max' } as const
     const name = fc.string({ maxLength: 255, ...size })
     const table = fc.dictionary(name, fc.string({ maxLength: 300, ...size }), { maxKeys: 60, ...size })
-    fc.assert(
+    await fc.assert(
       fc.property(table, (headers) => {
         const fitted = fitHeaders(writeProperties({ ...others, headers }), 4076)
         expect(fitted.length).toBeLessThanOrEqual(4076)

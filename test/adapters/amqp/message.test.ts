@@ -53,7 +53,7 @@ const properties: fc.Arbitrary<Properties> = fc.record(
 )
 
 describe('a message from AMQP', () => {
-  it('reaches AMQP clients with the same bytes, for any properties and body', () => {
+  it('reaches AMQP clients with the same bytes, for any properties and body', async () => {
     const isSame = (sent: Properties, bytes: Uint8Array) => {
       const encoded = writeProperties(sent)
       const content = contentOf(root, {
@@ -62,7 +62,7 @@ describe('a message from AMQP', () => {
       })
       expect([Buffer.from(content.properties), Buffer.from(content.body)]).toEqual([encoded, Buffer.from(bytes)])
     }
-    fc.assert(fc.property(properties, fc.uint8Array(), isSame))
+    await fc.assert(fc.property(properties, fc.uint8Array(), isSame))
   })
 
   it('has no properties if its publisher gave none', () => {
@@ -130,7 +130,7 @@ describe('a message from the SDK', () => {
     })
   })
 
-  it('is converted for any contents', () => {
+  it('is converted for any contents', async () => {
     const anything = fc.anything({
       withBigInt: true,
       withDate: true,
@@ -147,7 +147,7 @@ describe('a message from the SDK', () => {
       }
       expect(delivered(message)).toMatchObject({ messageId: 'm-1' })
     }
-    fc.assert(fc.property(anything, fc.dictionary(fc.string(), anything), arrives))
+    await fc.assert(fc.property(anything, fc.dictionary(fc.string(), anything), arrives))
     for (const spoiled of [
       Uint8Array.of(0, 0xd9),
       Uint8Array.of(1, 1, 0, 0, 0, 5, 1),

@@ -37,7 +37,7 @@ export class RawClient {
       else this.#readerOf(channel).read(type, payload)
       return true
     })
-    this.socket.on('data', (chunk) => frames.push(chunk)).on('error', () => {})
+    this.socket.on('data', (chunk: Buffer) => frames.push(chunk)).on('error', () => {})
     this.socket.once('close', () => {
       this.isClosed = true
     })

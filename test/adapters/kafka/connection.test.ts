@@ -58,7 +58,7 @@ describe('a connection', () => {
     }
     const changes = fc.array(fc.tuple(fc.nat(), fc.constantFrom(0, 1, 2, 0x7f, 0x80, 0xff)), { maxLength: 3 })
     const fuzzed = names.filter((name) => !/Fetch$|Produce|JoinGroup|SyncGroup/.test(name) || name === 'OffsetFetch')
-    const property = fc.asyncProperty(fc.constantFrom(...fuzzed), fc.nat(), changes, async (name, number, changed) => {
+    const property = fc.property(fc.constantFrom(...fuzzed), fc.nat(), changes, async (name, number, changed) => {
       const { from, to } = apis[name]
       const fields = /Txn|^OffsetFetch|DeleteTopics/.test(name) ? {} : body
       const request = encodeRequest(name, fields as never, from + (number % (to - from + 1)))

@@ -81,7 +81,7 @@ it('The partitions of a session take turns when a response has room for only one
   await fetcher.fetch({ 0: 0, 1: 0, 2: 0 })
   for (const partition of [0, 1, 2, 0, 1, 2]) await send(partition, 'x'.repeat(1_000))
   const served: number[] = []
-  for (let moved = {}; served.length < 6; ) {
+  for (let moved = {}; served.length < 6;) {
     const rows = Object.entries(await fetcher.fetch(moved, { maxBytes: 1_500 }))
     const partition = Number(rows.find(([, row]) => (row as unknown[]).length > 1)![0])
     served.push(partition)

@@ -62,15 +62,15 @@ function unlessRejected<T>(work: () => T): T | undefined {
   }
 }
 
-it.each(COMPRESSORS)('Damaged %s is rejected, or inflates within the limit', (_, codec, compress) => {
+it.each(COMPRESSORS)('Damaged %s is rejected, or inflates within the limit', async (_, codec, compress) => {
   const whole = compress(batchOf(RECORDS).subarray(BATCH_HEADER_BYTES))
   const property = fc.property(damages, (damage) => {
     return (unlessRejected(() => decompress(codec, damage(whole)))?.length ?? 0) <= INFLATED_BYTES_MAX
   })
-  fc.assert(property, { numRuns: runs(3_000) })
+  await fc.assert(property, { numRuns: runs(3_000) })
 })
 
-it('A damaged batch with a right checksum is rejected, or its records come back as they were read', () => {
+it('A damaged batch with a right checksum is rejected, or its records come back as they were read', async () => {
   let accepted = 0
   const property = fc.property(damages, (damage) => {
     const converted = unlessRejected(() =>
@@ -86,11 +86,11 @@ it('A damaged batch with a right checksum is rejected, or its records come back 
       accepted++
     }
   })
-  fc.assert(property, { numRuns: runs(5_000) })
+  await fc.assert(property, { numRuns: runs(5_000) })
   expect(accepted).toBeGreaterThan(0)
 })
 
-it('A damaged batch is stored as it is only if consumers and the decoder get what a conversion gives', () => {
+it('A damaged batch is stored as it is only if consumers and the decoder get what a conversion gives', async () => {
   let accepted = 0
   const property = fc.property(damages, (damage) => {
     const bytes = sealed(damage(batchOf(RECORDS), 21))
@@ -106,7 +106,7 @@ it('A damaged batch is stored as it is only if consumers and the decoder get wha
     }
     accepted++
   })
-  fc.assert(property, { numRuns: runs(5_000) })
+  await fc.assert(property, { numRuns: runs(5_000) })
   expect(accepted).toBeGreaterThan(0)
 })
 
@@ -138,7 +138,7 @@ it.each(['Produce', 'Fetch', 'JoinGroup', 'SyncGroup'] as const)(
         },
       })[name]
     const { from, to } = apis[name]
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.integer({ min: from, max: to }),
       fc.boolean(),
       damages,

@@ -474,7 +474,7 @@ it('all readers get the same from stored batches as from converted ones, whateve
     return [...seen, entries.map(([, fields]) => fields), consumed]
   }
 
-  const property = fc.asyncProperty(fc.noBias(fc.nat()), async (seed) => {
+  const property = fc.property(fc.noBias(fc.nat()), async (seed) => {
     expect(await play(seed, {})).toEqual(await play(seed, { 'compression.type': 'uncompressed' }))
   })
   await fc.assert(property, { numRuns: runs(20), endOnFailure: true })

@@ -21,7 +21,7 @@ const run = (line: string, terminal?: 'stdout') =>
 
 async function allNames({ admin }: Client, prefix: string, limit = 2): Promise<string[]> {
   const names: string[] = []
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = await admin.redisKeys({ prefix, after, limit })
     names.push(...page.keys.map(({ name }) => name))
     after = page.next
@@ -74,7 +74,7 @@ it('The pages of a key have each element once, and large elements make them shor
   const [redis, { admin }] = [redisOf(), await root()]
   const pagesOf = async (name: string, limit: number) => {
     const pages: string[][] = []
-    for (let offset: number | undefined = 0; offset !== undefined; ) {
+    for (let offset: number | undefined = 0; offset !== undefined;) {
       const page = await admin.redisKey(name, { offset, limit })
       pages.push(page!.elements.map(({ value, isTruncated }) => (isTruncated ? 'cut' : value)))
       offset = page!.next

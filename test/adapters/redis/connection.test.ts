@@ -218,7 +218,7 @@ function requestsIn(chunks: readonly Uint8Array[]): string[][] {
   return requests
 }
 
-it('The reader finds the same requests however their bytes are split, and throws nothing but its own error', () => {
+it('The reader finds the same requests however their bytes are split, and throws nothing but its own error', async () => {
   const requests = fc.array(fc.array(fc.uint8Array(), { minLength: 1 }))
   const property = fc.property(
     requests,
@@ -239,10 +239,10 @@ it('The reader finds the same requests however their bytes are split, and throws
       }
     },
   )
-  fc.assert(property, { numRuns: runs(1000) })
+  await fc.assert(property, { numRuns: runs(1000) })
 })
 
-it('Each key of each database has a valid name of its own', () => {
+it('Each key of each database has a valid name of its own', async () => {
   const part = fc.oneof(
     fc.constantFrom('db3', '.', '%', '2E', 'ee', ' ', '#', 'é').map(Buffer.from),
     fc.uint8Array({ maxLength: 2 }),
@@ -256,7 +256,7 @@ it('Each key of each database has a valid name of its own', () => {
       undefined,
     ])
   })
-  fc.assert(property, { numRuns: runs(3000) })
+  await fc.assert(property, { numRuns: runs(3000) })
 })
 
 it.for([
@@ -276,7 +276,7 @@ it('No arguments make a command fail inside', async () => {
     fc.constantFrom(...names.map(([name]) => name)),
     fc.array(fc.constantFrom('', ...words), { maxLength: 7 }),
   )
-  const property = fc.asyncProperty(fc.array(request, { minLength: 50, maxLength: 50 }), async (requests) => {
+  const property = fc.property(fc.array(request, { minLength: 50, maxLength: 50 }), async (requests) => {
     const bytes = Buffer.concat(requests.map(([name, args]) => encodeRequest(name, ...args)))
     expect(await exchange(bytes)).not.toContain('malformed')
   })

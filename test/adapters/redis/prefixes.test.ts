@@ -50,14 +50,14 @@ it('SCAN returns a rare prefix in one call, and a frequent one page by page', as
   expect([pages.length > 1, pages.flat().length, new Set(pages.flat()).size]).toEqual([true, 10_001, 10_001])
 })
 
-it('The name of a key begins with the name prefix of each of its prefixes', () => {
+it('The name of a key begins with the name prefix of each of its prefixes', async () => {
   const part = fc.constantFrom(...'a.%41f *#\xc3\xa9\xc2\xa0\xe2\x80\xff', 'db3', 'db3.', 'a.'.repeat(9))
   const property = fc.property(fc.array(part, { maxLength: 12 }), fc.constantFrom(0, 3), (parts, database) => {
     const key = parts.join('')
     const prefixes = Array.from(key, (_, i) => namePrefixOf(key.slice(0, i + 1), database))
     return prefixes.every((prefix) => nameOfKey(key, database).startsWith(prefix))
   })
-  fc.assert(property, { numRuns: runs(5_000) })
+  await fc.assert(property, { numRuns: runs(5_000) })
 })
 
 it('A pattern gets the messages of channels with special bytes, until it is removed', async () => {

@@ -10,7 +10,7 @@ import { root } from '../amqp/root-host.ts'
 const padding = 'x'.repeat(256 * 1024)
 const bodyOf = (value: unknown) => encodeMessage([value, padding], undefined).subarray(1)
 
-it('a large body becomes the same JSON as a decoded one', () => {
+it('a large body becomes the same JSON as a decoded one', async () => {
   const scalars = [fc.double(), fc.integer(), fc.boolean(), fc.string({ unit: 'binary' }), fc.string(), fc.uint8Array()]
   const values = [...scalars, fc.constantFrom(null, '\ud800', -1, 200, -200, 70_000, 'ü'.repeat(200))]
   const key = fc.string({ unit: 'binary' }).filter((name) => name !== '__proto__')
@@ -18,7 +18,7 @@ it('a large body becomes the same JSON as a decoded one', () => {
     const body = bodyOf(value)
     expect(Buffer.from(largeJsonOf(body)!).equals(Buffer.from(jsonOf(decodeBody(body))))).toBe(true)
   })
-  fc.assert(property, { numRuns: 100 })
+  await fc.assert(property, { numRuns: 100 })
 })
 
 it('a body that is malformed is left to the decoder', () => {

@@ -136,12 +136,12 @@ it('No value of a parameter makes an operation fail inside', async () => {
     })
     expect(status).toBeLessThan(500)
   }
-  await fc.assert(fc.asyncProperty(fc.oneof(...calls), check), { numRuns: 400 })
+  await fc.assert(fc.property(fc.oneof(...calls), check), { numRuns: 400 })
 })
 
-it('The UUID of a message gives its id back, in its own cluster only', () => {
+it('The UUID of a message gives its id back, in its own cluster only', async () => {
   const part = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, (session, sequence) => {
       const uuid = messageUuid('abc-0-', session, sequence)
       expect([idOfUuid(uuid, 'abc-0-'), idOfUuid(uuid, 'abd-0-')]).toEqual([{ session, sequence }, undefined])

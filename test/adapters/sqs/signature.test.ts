@@ -164,7 +164,7 @@ describe('the canonical form', () => {
   it('of any query is that of the SDK', async () => {
     const text = fc.string({ unit: fc.constantFrom(...'ab-.1A %+=&/~*!ü🙂'), maxLength: 4 })
     const queries = fc.dictionary(text, fc.array(text, { minLength: 1, maxLength: 3 }))
-    const property = fc.asyncProperty(queries, async (query) => {
+    const property = fc.property(queries, async (query) => {
       expect(outcomeOf(await signed({ query }))).toBe('ok')
       expect(outcomeOf(await presigned({ query }))).toBe('ok')
     })

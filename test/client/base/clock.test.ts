@@ -12,7 +12,7 @@ it('after a block, a message that has arrived can still cancel a timer that is d
   )
   const later = new Promise((resolve) => systemClock.setTimer(2, () => resolve(fired.push('later'))))
   port1.postMessage('answer')
-  for (const untilMs = performance.now() + 5; performance.now() < untilMs; );
+  for (const untilMs = performance.now() + 5; performance.now() < untilMs;);
   await later
   port1.close()
   expect(fired).toEqual(['later'])

@@ -8,13 +8,13 @@ import { connected, lose, reopen } from '../support/scene.ts'
 const textOf = (bytes: number, seed: number) => `${seed} `.padEnd(bytes, `${seed}-`)
 const size = fc.oneof(fc.nat(2_000), fc.integer({ min: 7_000, max: 20_000 }), fc.constantFrom(70_000, 300_000))
 
-it('an encoded message stays intact while others are encoded, fail or are released', () => {
+it('an encoded message stays intact while others are encoded, fail or are released', async () => {
   const step = fc.record({
     sizes: fc.array(size, { maxLength: 3 }),
     header: fc.option(size),
     fate: fc.constantFrom('kept', 'kept', 'released', 'fails'),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const kept: { message: Uint8Array; body: unknown; properties: unknown }[] = []
       for (const [i, { sizes, header, fate }] of steps.entries()) {
@@ -35,7 +35,7 @@ it('an encoded message stays intact while others are encoded, fail or are releas
 
 it('unconfirmed messages are resent intact after the buffers of confirmed ones were reused', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(size, { minLength: 2, maxLength: 8 }), fc.nat(), async (sizes, drawn) => {
+    fc.property(fc.array(size, { minLength: 2, maxLength: 8 }), fc.nat(), async (sizes, drawn) => {
       const scene = await connected({}, (node) => {
         node.copiesLargeFrames = true
       })

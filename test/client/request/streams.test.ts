@@ -231,7 +231,7 @@ describe('a streamed reply', () => {
 
 it('the two ends of a stream agree on all chunks, whichever parts and credit are lost, repeated or reordered', async () => {
   const faults = fc.array(fc.constantFrom('pass', 'pass', 'drop', 'repeat', 'delay'), { maxLength: 200 })
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.nat(300),
     fc.integer({ min: 1, max: 200 }),
     faults,

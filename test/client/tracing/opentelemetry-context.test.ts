@@ -1,16 +1,17 @@
 import { type Context, context, propagation, ROOT_CONTEXT, type TextMapPropagator, trace } from '@opentelemetry/api'
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+import { InMemorySpanExporter } from '@opentelemetry/sdk-trace'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { Client, Message } from '../../../client/index.ts'
 import { openTelemetry } from '../../../client/opentelemetry.ts'
 import { TestMesh } from '../../../node/testing/index.ts'
+import { registerTracing } from './register.ts'
 
 const exporter = new InMemorySpanExporter()
 let mesh: TestMesh
 
 function register(propagator?: TextMapPropagator) {
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register(propagator && { propagator })
+  registerTracing(exporter, propagator)
 }
 
 function unregister() {

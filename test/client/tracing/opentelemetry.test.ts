@@ -5,29 +5,23 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
-import {
-  InMemorySpanExporter,
-  NodeTracerProvider,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-node'
-import { afterAll, afterEach, beforeEach, expect, it } from 'vitest'
+import { InMemorySpanExporter, type ReadableSpan } from '@opentelemetry/sdk-trace'
+import { afterEach, beforeEach, expect, it } from 'vitest'
 import { openTelemetry } from '../../../client/opentelemetry.ts'
 import { TestMesh } from '../../../node/testing/index.ts'
+import { registerTracing } from './register.ts'
 
 const exporter = new InMemorySpanExporter()
-const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
 let mesh: TestMesh
 
 beforeEach(async () => {
-  provider.register()
+  registerTracing(exporter)
   mesh = await TestMesh.start()
 })
 afterEach(async () => {
   await mesh.close()
   exporter.reset()
 })
-afterAll(() => provider.shutdown())
 
 function spans(): Record<string, ReadableSpan> {
   return Object.fromEntries(exporter.getFinishedSpans().map((span) => [span.name, span]))

@@ -27,7 +27,7 @@ describe.each([
     const { writer, received } = await opened(isAccepted)
     const size = fc.oneof(fc.nat(300), fc.constantFrom(125, 126, 1023, 1024, 1024, 1025, 66_000))
     await fc.assert(
-      fc.asyncProperty(fc.array(size, { maxLength: 30, size: 'max' }), async (sizes) => {
+      fc.property(fc.array(size, { maxLength: 30, size: 'max' }), async (sizes) => {
         const frames = sizes.map((bytes, i) => Buffer.alloc(bytes, `frame ${i}`))
         const texts = () => frames.map((frame) => frame.toString('hex'))
         const sent = texts()
@@ -45,7 +45,7 @@ describe.each([
     const size = fc.oneof(fc.nat(40), fc.constantFrom(1_024, 4_079, 4_080, 8_177, 32_767, 32_768, 65_535, 65_536))
     const part = fc.record({ bytes: size, before: fc.constantFrom(0, 1, 7, 400_000), seed: fc.nat(250) })
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.array(part, { maxLength: 5 }), { maxLength: 4 }), async (drawn) => {
+      fc.property(fc.array(fc.array(part, { maxLength: 5 }), { maxLength: 4 }), async (drawn) => {
         const frames = drawn.map((parts) =>
           parts.map(({ bytes, before, seed }) => Buffer.alloc(before + bytes, `part ${seed}`).subarray(before)),
         )

@@ -80,7 +80,7 @@ describe.each([
     const cuts = fc.array(fc.uniqueArray(fc.oneof(fc.constant(0), fc.nat(16)), { maxLength: 3 }), { minLength: 12 })
     const sent = fc.array(messages(isAccepted), { maxLength: 8 })
     await fc.assert(
-      fc.asyncProperty(sent, cuts, async (lists, cutsOfFrames) => {
+      fc.property(sent, cuts, async (lists, cutsOfFrames) => {
         const frames = [...lists.flat(), close, small]
         const bytes = Buffer.concat(frames)
         const places = new Set([0, bytes.length])
@@ -107,7 +107,7 @@ describe.each([
     const chunks = [Buffer.concat([small, small]), large.subarray(0, 3), large.subarray(3), small, close]
     const events = await eventsOf(chunks, isAccepted, (end) => {
       const [ofWs] = end.net.listeners('data') as [(bytes: Buffer) => void]
-      end.net.off('data', ofWs).on('data', (bytes) => {
+      end.net.off('data', ofWs).on('data', (bytes: Buffer) => {
         if (end.socket.readyState !== end.socket.OPEN) return
         seenByWs.push(bytes.length)
         ofWs.call(end.net, bytes)

@@ -81,7 +81,7 @@ async function transact(port: number) {
 /** Kafka leaves it to its clients to drop aborted records. Here only one producer writes at a time. */
 async function committedOf(client: WireClient, topic: string, partition: number, from = 0) {
   const all: Omit<FetchedRecord, 'offset'>[] = []
-  for (let position = from; ; ) {
+  for (let position = from; ;) {
     const answer = await client.fetch(topic, position, { partition, isolationLevel: 1 })
     expect(answer.errorCode).toBe(0)
     if (answer.next === undefined) return all

@@ -76,7 +76,7 @@ async function topicIdOf(side: Side, name: string): Promise<string> {
 function consume(bytes: Buffer, aborted: readonly { producerId: number; firstOffset: number }[]) {
   const kept: FetchedRecord[] = []
   let [ahead, next] = [aborted, -1]
-  for (let rest = bytes; rest.length >= HEADER_BYTES && rest.length >= 12 + rest.readInt32BE(8); ) {
+  for (let rest = bytes; rest.length >= HEADER_BYTES && rest.length >= 12 + rest.readInt32BE(8);) {
     const batch = rest.subarray(0, 12 + rest.readInt32BE(8))
     rest = rest.subarray(batch.length)
     const [attributes, producer] = [batch.readInt16BE(21), Number(batch.readBigInt64BE(43))]

@@ -136,10 +136,10 @@ describe('the accounting of a queue', () => {
     expect(check(builder).anomalies).toMatchObject([{ type: 'corrupt', events: [index] }])
   })
 
-  it('finds exactly the fault that was put into a random good history', () => {
+  it('finds exactly the fault that was put into a random good history', async () => {
     const builder = fc.array(fc.constantFrom('ok', 'info', 'fail'), { minLength: 1, maxLength: 30 })
     const fault = fc.constantFrom('none', 'lost', 'unexpected', 'duplicated')
-    fc.assert(
+    await fc.assert(
       fc.property(builder, fault, fc.nat(), (types, kind, pick) => {
         const builder = new HistoryBuilder()
         types.forEach((type, id) => {

@@ -194,16 +194,16 @@ describe('any run of a correct queue with one consumer', () => {
     return builder.drained()
   }
 
-  it('is valid', () => {
-    fc.assert(
+  it('is valid', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 10 }), settlements, (messages, fates) => {
         expect(verdict(built(messages, rowsOf(messages, fates)))).toEqual(good)
       }),
     )
   })
 
-  it('is invalid when a delivery is out of order', () => {
-    fc.assert(
+  it('is invalid when a delivery is out of order', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 10 }), settlements, fc.nat(), fc.nat(), (messages, fates, a, b) => {
         const rows = rowsOf(messages, fates)
         const from = a % rows.length
@@ -215,8 +215,8 @@ describe('any run of a correct queue with one consumer', () => {
     )
   })
 
-  it('is invalid when the last attempt at a message is missing', () => {
-    fc.assert(
+  it('is invalid when the last attempt at a message is missing', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 10 }), settlements, fc.nat(), (messages, fates, n) => {
         const rows = rowsOf(messages, fates)
         const id = n % messages

@@ -148,8 +148,8 @@ describe('any run of a correct cluster', () => {
     return { builder, there }
   }
 
-  it('is valid', () => {
-    fc.assert(
+  it('is valid', async () => {
+    await fc.assert(
       fc.property(batches, (all) => {
         const { builder, there } = built(all)
         for (const id of there) builder.take(stored(id))
@@ -158,8 +158,8 @@ describe('any run of a correct cluster', () => {
     )
   })
 
-  it('is invalid when any message is stored twice', () => {
-    fc.assert(
+  it('is invalid when any message is stored twice', async () => {
+    await fc.assert(
       fc.property(batches, fc.nat(), (all, n) => {
         const { builder, there } = built(all)
         fc.pre(there.length > 0)

@@ -188,16 +188,16 @@ describe('any run of a correct cluster', () => {
     return { history: history.filter((event) => !isIt(event)), queue, id: idOf(value) }
   }
 
-  it('is valid', () => {
-    fc.assert(
+  it('is valid', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         expect(found(checkFanout(run(steps).history, options))).toEqual(good)
       }),
     )
   })
 
-  it('is invalid without one copy if the message was acknowledged or is in another queue', () => {
-    fc.assert(
+  it('is invalid without one copy if the message was acknowledged or is in another queue', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 40 }), fc.nat(), (steps, n) => {
         const { history } = run(steps)
         fc.pre(history.some(({ f }) => f === 'deliver'))

@@ -152,10 +152,10 @@ const queueHistory = fc.array(fc.tuple(span, fc.boolean()), { maxLength: 7 }).ch
 })
 
 describe('random histories', () => {
-  it('of a queue get the same verdict as by trying every order, and the returned order is valid', () => {
+  it('of a queue get the same verdict as by trying every order, and the returned order is valid', async () => {
     let valid = 0
     let invalid = 0
-    fc.assert(
+    await fc.assert(
       fc.property(queueHistory, ({ intervals, changed }) => {
         const history = [...intervals]
         if (changed !== null && history.length > 0) {
@@ -180,13 +180,13 @@ describe('random histories', () => {
     expect(Math.min(valid, invalid)).toBeGreaterThan(runs(200))
   })
 
-  it('of a register get the same verdict as by trying every order', () => {
+  it('of a register get the same verdict as by trying every order', async () => {
     const access = fc.oneof(
       fc.record({ write: fc.nat({ max: 2 }) }),
       fc.record({ read: fc.nat({ max: 2 }) }),
     ) as fc.Arbitrary<Access>
     const history = fc.array(fc.tuple(span, access), { maxLength: 6 })
-    fc.assert(
+    await fc.assert(
       fc.property(history, (rows) => {
         const intervals = rows.map(([{ from, length, ends }, operation]) =>
           at(from, ends === 0 ? NEVER : from + length, operation),

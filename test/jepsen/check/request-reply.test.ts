@@ -171,16 +171,16 @@ describe('any run of correct responders', () => {
   }
   const right = (id: number) => ({ id, token: `1-${id}` })
 
-  it('is valid', () => {
-    fc.assert(
+  it('is valid', async () => {
+    await fc.assert(
       fc.property(outcomes, (kinds) => {
         expect(verdict(built(kinds, right))).toEqual(good)
       }),
     )
   })
 
-  it('is invalid when one reply reaches another request', () => {
-    fc.assert(
+  it('is invalid when one reply reaches another request', async () => {
+    await fc.assert(
       fc.property(outcomes, fc.nat(), fc.nat(), (kinds, a, b) => {
         const answered = [...kinds.keys()].filter((id) => kinds[id] === 'replied' || kinds[id] === 'thrown')
         fc.pre(answered.length > 1)

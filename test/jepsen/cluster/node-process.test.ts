@@ -144,7 +144,7 @@ it('reports a crash even if the node is killed before its exit event arrives', a
   writeFileSync(told, '')
   // This process gets no events until the node is a zombie: it has ended, and its parent has not read its exit status.
   const isOver = () => execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).startsWith('Z')
-  for (const beganMs = performance.now(); !isOver(); ) if (performance.now() - beganMs > 10_000) expect.unreachable()
+  for (const beganMs = performance.now(); !isOver();) if (performance.now() - beganMs > 10_000) expect.unreachable()
   expect(await node.kill()).toBe(true)
   expect(anomalies).toEqual(['crashed: ended by itself with exit code 3'])
 })

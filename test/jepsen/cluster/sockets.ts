@@ -12,7 +12,7 @@ export class End {
 
   constructor(socket: Socket) {
     this.socket = socket
-    socket.on('data', (bytes) => this.chunks.push({ bytes, atMs: performance.now() }))
+    socket.on('data', (bytes: Buffer) => this.chunks.push({ bytes, atMs: performance.now() }))
     socket.on('end', () => (this.ending ??= 'end'))
     socket.on('error', (error: NodeJS.ErrnoException) => (this.ending ??= error.code))
   }

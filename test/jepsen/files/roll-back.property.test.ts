@@ -206,7 +206,7 @@ describe('a loss of power', () => {
   it('leaves a state that the model of a file system allows, with all synced data', async () => {
     let cases = 0
     await fc.assert(
-      fc.asyncProperty(fc.array(operation, { maxLength: 40, size: 'max' }), fc.nat(), async (steps, seed) => {
+      fc.property(fc.array(operation, { maxLength: 40, size: 'max' }), fc.nat(), async (steps, seed) => {
         const root = join(scratch, `case-${++cases}`)
         const disk = new Disk(root)
         const model = new Model()

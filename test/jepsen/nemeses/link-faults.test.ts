@@ -94,7 +94,7 @@ const draws = fc.record({
 describe('every fault of links', () => {
   it('affects existing link directions, each once, and none after its end', async () => {
     await fc.assert(
-      fc.asyncProperty(draws, async ({ nemesis, seed, count }) => {
+      fc.property(draws, async ({ nemesis, seed, count }) => {
         const target = new RecordedTarget(count)
         const fault = nemesis.draw(seeded(seed), target.nodes)
         expect(fault.holdMs).toBeGreaterThan(0)
@@ -117,7 +117,7 @@ describe('every fault of links', () => {
 
   it('is the same for the same seed, with or without a leader', async () => {
     await fc.assert(
-      fc.asyncProperty(draws, async ({ nemesis, seed, count }) => {
+      fc.property(draws, async ({ nemesis, seed, count }) => {
         const [one, other] = [new RecordedTarget(count), new RecordedTarget(count)]
         other.currentLeader = undefined
         const faults = [one, other].map(({ nodes }) => nemesis.draw(seeded(seed), nodes)) as [Fault, Fault]

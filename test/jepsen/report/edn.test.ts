@@ -83,16 +83,16 @@ describe('A value as EDN', () => {
     },
   )
 
-  it('reads back unchanged, for any value', () => {
-    fc.assert(
+  it('reads back unchanged, for any value', async () => {
+    await fc.assert(
       fc.property(json, (value) => {
         expect(fromEdn(readEdn(ednOf(value)))).toEqual(value)
       }),
     )
   })
 
-  it('is UTF-8 without loss', () => {
-    fc.assert(
+  it('is UTF-8 without loss', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 40 }), (text) => {
         expect(readEdn(throughUtf8(ednOf(text)))).toBe(text)
       }),

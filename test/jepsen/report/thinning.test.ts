@@ -20,8 +20,8 @@ describe('Thinning', () => {
     expect(thin(all, 2)).toEqual(all)
   })
 
-  it('keeps the outliers: the slowest of each column', () => {
-    fc.assert(
+  it('keeps the outliers: the slowest of each column', async () => {
+    await fc.assert(
       fc.property(points, fc.integer({ min: 1, max: 500 }), (all, most) => {
         const kept = new Set<Point>(thin(all, most))
         const tops = new Map<number, number>()

@@ -5,7 +5,7 @@ import { Pacing } from '../../../jepsen-lite/run/pacing.ts'
 /** The start times of one slot until `untilMs`, if each operation takes `takesMs`. */
 function startTimes(pacing: Pacing, slot: number, untilMs: number, takesMs: number): number[] {
   const at: number[] = []
-  for (let nowMs = 0; ; ) {
+  for (let nowMs = 0; ;) {
     nowMs += pacing.waitMs(slot, nowMs)
     if (nowMs >= untilMs) return at
     at.push(nowMs)

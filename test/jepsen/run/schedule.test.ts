@@ -33,8 +33,8 @@ describe('a schedule', () => {
     expect(withoutFaults(plan(7))).not.toEqual(withoutFaults(plan(8)))
   })
 
-  it('is in order, numbered, and quiet at its start and end, for any seed and length', () => {
-    fc.assert(
+  it('is in order, numbered, and quiet at its start and end, for any seed and length', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 5, max: 600 }), fc.integer({ min: 1, max: 3 }), (seed, seconds, some) => {
         const schedule = plan(seed, three.slice(0, some), seconds)
         const edgeMs = Math.min(seconds * 120, 5_000)

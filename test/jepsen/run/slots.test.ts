@@ -171,7 +171,7 @@ describe('slots', () => {
         setImmediate(() => {
           // The answer comes at once, but is read only when this process goes on.
           stat(import.meta.filename, () => resolve({ type: 'ok' }))
-          for (const end = performance.now() + 300; performance.now() < end; );
+          for (const end = performance.now() + 300; performance.now() < end;);
         })
       })
     const made = await run(slots(100))

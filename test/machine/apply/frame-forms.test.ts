@@ -26,8 +26,8 @@ function worldAt(version: number) {
 }
 
 describe('the two forms of a frame', () => {
-  it('have the same effects in version 6, and each counts as a repeat of the other', () => {
-    fc.assert(
+  it('have the same effects in version 6, and each counts as a repeat of the other', async () => {
+    await fc.assert(
       fc.property(frameWithMessages, (frameOf) => {
         const [one, other] = [worldAt(6), worldAt(6)]
         const extended = withExtendedHeader(encodeFrame(frameOf(one.client)))
@@ -42,10 +42,10 @@ describe('the two forms of a frame', () => {
     )
   })
 
-  it('are both readable or both malformed, and the conversion never makes a frame longer', () => {
+  it('are both readable or both malformed, and the conversion never makes a frame longer', async () => {
     const kindOf = (frame: Uint8Array | undefined) =>
       frame && readPublishFrame(frame, viewOf(frame), 0, frame.length)?.kind
-    fc.assert(
+    await fc.assert(
       fc.property(damagedFrame, (frameOf) => {
         const frame = frameOf(SENDER)
         const old = toVersion5(frame)
@@ -57,8 +57,8 @@ describe('the two forms of a frame', () => {
     )
   })
 
-  it('give the same messages by position, also after others were cut out of the entry', () => {
-    fc.assert(
+  it('give the same messages by position, also after others were cut out of the entry', async () => {
+    await fc.assert(
       fc.property(frameWithMessages, (frameOf) => {
         const frame = frameOf(SENDER)
         const extended = withExtendedHeader(encodeFrame({ ...frame, sizes: frame.topics.map((_, i) => 500 + i) }))

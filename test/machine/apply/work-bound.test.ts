@@ -38,7 +38,7 @@ function expectBounded({ lastWork }: Machine, settleFrames = 0, overrun = 0, has
   expect(Object.entries(lastWork!).filter(([kind, work]) => work > bounds[kind as keyof typeof bounds])).toEqual([])
 }
 
-it('No entry exceeds its budgets, whichever calls it holds, and a restored machine counts the same', () => {
+it('No entry exceeds its budgets, whichever calls it holds, and a restored machine counts the same', async () => {
   const entry = fc.array(fc.record({ call: fc.nat(), times: fc.constantFrom(1, FRAMES_MAX) }), {
     minLength: 1,
     maxLength: 4,
@@ -63,7 +63,7 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
       expectBounded(world.machine)
     }
   })
-  fc.assert(property, { numRuns: hasAllRuns ? 30 : 1, endOnFailure: true })
+  await fc.assert(property, { numRuns: hasAllRuns ? 30 : 1, endOnFailure: true })
 }, 1_800_000)
 
 it('An entry applies only as many pipelines as its budget has work for', () => {

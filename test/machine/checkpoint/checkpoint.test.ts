@@ -113,7 +113,7 @@ describe('the bytes of a checkpoint', () => {
 })
 
 describe('the references of a checkpoint', () => {
-  it('are the entries of all messages, errors and values of jobs that are left', () => {
+  it('are the entries of all messages, errors and values of jobs that are left', async () => {
     const check = (machine: Machine, model: Model) => {
       const needed = model.messages.flatMap(({ index, lastError, deaths }) => [
         index,
@@ -150,7 +150,7 @@ describe('the references of a checkpoint', () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyWithFewComparisons(log, check, upgrades)
     })
-    fc.assert(property, { numRuns: fewRuns(60), endOnFailure: true })
+    await fc.assert(property, { numRuns: fewRuns(60), endOnFailure: true })
   })
 
   it('are known to the restored state too, those of pending requeues included', () => {
@@ -198,13 +198,13 @@ describe('the references of a checkpoint', () => {
 })
 
 describe('a set of entries', () => {
-  it('holds what a set of numbers would, in ascending order', () => {
+  it('holds what a set of numbers would, in ascending order', async () => {
     const index = fc.oneof(
       fc.nat({ max: 200 }),
       fc.nat({ max: 2 ** 17 }),
       fc.integer({ min: 2 ** 40, max: 2 ** 40 + 99 }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(index, { maxLength: 200 }), fc.array(index), (indexes, others) => {
         const set = new IndexSet()
         for (const each of indexes) set.add(each)
@@ -254,11 +254,11 @@ function expectResumed(machine: Machine, model: Model): void {
 }
 
 describe('resume', () => {
-  it('reports the state of each session, and its unacked deliveries', () => {
+  it('reports the state of each session, and its unacked deliveries', async () => {
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyWithFewComparisons(log, expectResumed, upgrades)
     })
-    fc.assert(property, { numRuns: fewRuns(60) })
+    await fc.assert(property, { numRuns: fewRuns(60) })
   })
 
   it('leaves out deliveries that are being requeued, and consumers of a deleted queue', () => {

@@ -34,7 +34,7 @@ function read(chunks: Iterable<Uint8Array>): RestoredState {
 }
 
 describe('numbers and strings of a checkpoint', () => {
-  it('are read as they were written', () => {
+  it('are read as they were written', async () => {
     const number = fc.oneof(
       fc.nat(),
       fc.constantFrom(0, 239, 240, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1, 2 ** 53, 0.5, -1, -0.5),
@@ -42,7 +42,7 @@ describe('numbers and strings of a checkpoint', () => {
       fc.double({ noNaN: true }),
       fc.constant(Number.POSITIVE_INFINITY),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(number),
         fc.array(fc.maxSafeInteger()),
@@ -110,8 +110,8 @@ describe('a checkpoint that is not what was written', () => {
     expect(read(chunks).index).toBeGreaterThan(0)
   })
 
-  it('is rejected when any byte of it has changed', () => {
-    fc.assert(
+  it('is rejected when any byte of it has changed', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1, max: 255 }), (which, at, change) => {
         const changed = chunks.map((chunk) => chunk.slice())
         const chunk = changed[which % changed.length]!
@@ -172,7 +172,7 @@ describe('a checkpoint that is not what was written', () => {
     expect(other.stateHash()).toBe(new Machine(1).stateHash())
   })
 
-  it('never ends in anything but a coded rejection, whatever the numbers and references in it', () => {
+  it('never ends in anything but a coded rejection, whatever the numbers and references in it', async () => {
     const row = fc.array(
       fc.oneof(fc.nat({ max: 5 }), fc.nat(), fc.double({ noNaN: true }), fc.string({ maxLength: 3 })),
       {
@@ -182,7 +182,7 @@ describe('a checkpoint that is not what was written', () => {
     )
     const section = fc.constantFrom(...Object.values(Section), 0, 99)
     const piece = fc.tuple(section, fc.nat({ max: 4 }), fc.array(row, { maxLength: 4 }))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 5 }), (pieces) => {
         const out = new ChunkWriter()
         out.begin(Section.machine)

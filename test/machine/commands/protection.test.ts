@@ -23,7 +23,7 @@ it('removing a pattern compares no queue with the other patterns, which still pr
   expect(left()).toEqual(names.filter((name) => name.startsWith('shop.1.')))
 })
 
-it('no Redis transaction deletes a protected list, stream or group, moves it into memory, or gives it a TTL', () => {
+it('no Redis transaction deletes a protected list, stream or group, moves it into memory, or gives it a TTL', async () => {
   const names = { values: ['v'], lists: ['l', 'm'], streams: ['s', 't'] }
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, { world, client: sender }] = [new Chooser(seed), scene(new World())]
@@ -51,5 +51,5 @@ it('no Redis transaction deletes a protected list, stream or group, moves it int
       expect(objects.filter((each) => Number.isFinite(keyExpiresMs(each))).map(({ name }) => name)).toEqual([])
     }
   })
-  fc.assert(property, { numRuns: runs(120), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(120), endOnFailure: true })
 })

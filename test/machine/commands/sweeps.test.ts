@@ -127,7 +127,7 @@ function applyRemovals(
 
 const NAMES = PROTOCOLS.flatMap((protocol) => [`${protocol}.q`, `${protocol}.s`])
 
-it.each(PROTOCOLS.slice(0, -1))('The sweeps of %s spare what it has never used', (protocol) => {
+it.each(PROTOCOLS.slice(0, -1))('The sweeps of %s spare what it has never used', async (protocol) => {
   const emptied = new Set<string>()
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const world = seed % 8 === 0 ? new MirroredWorld() : new World()
@@ -135,11 +135,11 @@ it.each(PROTOCOLS.slice(0, -1))('The sweeps of %s spare what it has never used',
     applyRemovals(new Chooser(seed), world, clients.get(protocol)!, protocol, NAMES, false)
     for (const name of NAMES) if (countIn(name) < 2) emptied.add(name)
   })
-  fc.assert(property, { numRuns: Math.max(8, runs(60)) })
+  await fc.assert(property, { numRuns: Math.max(8, runs(60)) })
   expect([...emptied].sort()).toEqual([`${protocol}.q`, `${protocol}.s`])
 })
 
-it.each(PROTOCOLS)('No trim or limit of %s empties what is protected', (protocol) => {
+it.each(PROTOCOLS)('No trim or limit of %s empties what is protected', async (protocol) => {
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const world = new World()
     const { clients, countIn } = filled(world)
@@ -148,7 +148,7 @@ it.each(PROTOCOLS)('No trim or limit of %s empties what is protected', (protocol
     applyRemovals(new Chooser(seed), world, clients.get(protocol)!, protocol, names, true)
     expect(NAMES.filter((name) => countIn(name) < (name.endsWith('.q') ? 2 : 1))).toEqual([])
   })
-  fc.assert(property, { numRuns: runs(60), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(60), endOnFailure: true })
 })
 
 it('A protected stream accepts a trim and a retention that leave its messages, and any retention while it is empty', () => {

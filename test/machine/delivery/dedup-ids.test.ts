@@ -30,7 +30,7 @@ function namesIn(snapshot: IdsSnapshot): string[] {
   return names
 }
 
-it('Ids are found until they expire, and removed in the following second', () => {
+it('Ids are found until they expire, and removed in the following second', async () => {
   const check = (steps: readonly { names: string[]; forMs: number; passMs: number }[]) => {
     const ids = new DedupIds()
     const known = new Map<string, Known>()
@@ -61,5 +61,5 @@ it('Ids are found until they expire, and removed in the following second', () =>
     }
     for (const [snapshot, expected] of snapshots) expect(namesIn(snapshot)).toEqual(expected)
   }
-  fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), { numRuns: runs(60) })
+  await fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), { numRuns: runs(60) })
 })

@@ -29,7 +29,7 @@ function restored(ids: DedupIds, nowMs: number): DedupIds {
   return twin
 }
 
-it('A sweep keeps every id that counts, leaves captures alone, and continues identically after a restore', () => {
+it('A sweep keeps every id that counts, leaves captures alone, and continues identically after a restore', async () => {
   const step = fc.record({
     added: fc.array(fc.tuple(fc.nat(2), fc.constantFrom('ann', 'bob'), fc.constantFrom(900, 4_000, 1e6)), {
       maxLength: 150,
@@ -90,7 +90,7 @@ it('A sweep keeps every id that counts, leaves captures alone, and continues ide
     expect(2 * ids.accounts.released.ids).toBeLessThanOrEqual(ids.size)
     for (const [snapshot, expected] of snapshots) expect(rowsOf(snapshot)).toEqual(expected)
   })
-  fc.assert(property, { numRuns: runs(100) })
+  await fc.assert(property, { numRuns: runs(100) })
   expect(sweeps).toBeGreaterThan(0)
 })
 

@@ -23,7 +23,7 @@ import { type Client, deliveriesOf, World } from '../support/world.ts'
 function move(state: State, from: string, to: string, count: number): void {
   const step = new ApplyContext(state, state.appliedIndex + 1)
   const [source, target] = [state.queues.get(from)!, state.queues.get(to)!]
-  for (let left = count; left > 0 && source.backlog.ready > 0; ) {
+  for (let left = count; left > 0 && source.backlog.ready > 0;) {
     const run = source.backlog.take(left, 0)
     target.backlog.append({ ...run, ...step.nextOrderKey(run.count) })
     left -= run.count
@@ -120,7 +120,7 @@ describe('a message that moved behind newer ones', () => {
     expect(placesOf(client.settle(consumer, 1, 4, 'released'))).toEqual([places[0], ...places.slice(2)])
   })
 
-  it('keeps its position whatever else happens, on replicas that were restored and on others', () => {
+  it('keeps its position whatever else happens, on replicas that were restored and on others', async () => {
     const small = fc.nat({ max: 5 })
     const step = fc.record({
       type: fc.constantFrom('publish', 'publish', 'move', 'move', 'settle', 'settle', 'settle', 'advance', 'restore'),
@@ -128,7 +128,7 @@ describe('a message that moved behind newer ones', () => {
       a: small,
       b: small,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 5, maxLength: 60, size: 'max' }), (steps) => {
         const { world, client } = scene()
         const model = new OrderedQueue()

@@ -101,8 +101,8 @@ function compare(random: Chooser): void {
   }
 }
 
-it('agrees with the reference model of flows', () => {
-  fc.assert(
+it('agrees with the reference model of flows', async () => {
+  await fc.assert(
     fc.property(fc.noShrink(fc.noBias(fc.nat())), (seed) => compare(new Chooser(seed))),
     { numRuns: runs(1_000) },
   )

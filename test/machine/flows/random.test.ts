@@ -12,7 +12,7 @@ import { withRandomPipelines } from '../redis/mixed-log.ts'
 
 const BATCHES_MAX = 100
 
-it('Flows among all other features break no invariant, and restarts change nothing', () => {
+it('Flows among all other features break no invariant, and restarts change nothing', async () => {
   const { flowJobsPerSweepMax, flowReleasesPerEntryMax } = limits
   onTestFinished(() => void Object.assign(limits, { flowJobsPerSweepMax, flowReleasesPerEntryMax }))
   Object.assign(limits, { flowJobsPerSweepMax: 3 })
@@ -51,7 +51,7 @@ it('Flows among all other features break no invariant, and restarts change nothi
   })
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let batch = 0; batch < BATCHES_MAX && missing.size > 0; batch++) {
-    fc.assert(property, { numRuns: batch === 0 ? fewRuns(50) : 2, seed: seed + batch, endOnFailure: true })
+    await fc.assert(property, { numRuns: batch === 0 ? fewRuns(50) : 2, seed: seed + batch, endOnFailure: true })
     if (!hasAllRuns) return
   }
   expect([...missing]).toEqual([])

@@ -20,7 +20,7 @@ it('a resumed root holds its id again', () => {
   expect(held()).toBe(1)
 })
 
-it('an id counts in its own queue and in the first list that a Redis worker moves its job to', () => {
+it('an id counts in its own queue and in the first list that a Redis worker moves its job to', async () => {
   const names = ['a', 'b', 'c'] as const
   const name = fc.constantFrom(...names)
   const action = fc.constantFrom(
@@ -66,5 +66,5 @@ it('an id counts in its own queue and in the first list that a Redis worker move
       expect(world.machine.inspect(({ dedup }) => dedup.accounts.held.ids)).toBe(holders().length)
     }
   })
-  fc.assert(property, { numRuns: runs(20), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(20), endOnFailure: true })
 })

@@ -58,7 +58,7 @@ describe('The limit of a channel', () => {
     const right = consume('right')
     const order: number[] = []
     const next = [1, 1]
-    for (let holder = left; order.length < 6; ) {
+    for (let holder = left; order.length < 6;) {
       const [delivery] = deliveriesOf(client.settle(holder, next[holder === left ? 0 : 1]!++, 1))
       holder = delivery!.consumer
       order.push(holder)

@@ -194,7 +194,7 @@ describe('limits', () => {
     const world = new World()
     const client = world.open()
     const declare = (i: number) => client.controlFrame({ type: 'declareQueue', queue: `q${i}` })
-    for (let i = 0; i < limits.queuesMax; ) {
+    for (let i = 0; i < limits.queuesMax;) {
       const frames = []
       for (; frames.length < 4000 && i < limits.queuesMax; i++) frames.push(declare(i))
       world.apply(...frames)

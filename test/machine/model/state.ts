@@ -142,9 +142,7 @@ export interface OpenState {
 
 /** The place of a job's value in the log, or why it has none. */
 export type ModelValue =
-  | { readonly index: number; readonly position: number; readonly bytes: number }
-  | Omission
-  | undefined
+  { readonly index: number; readonly position: number; readonly bytes: number } | Omission | undefined
 
 export interface ModelResult {
   readonly session: number

@@ -381,6 +381,6 @@ export function isInBatch(messages: ModelPartition['messages'], offset: number):
 /** The offset of the newest messages that have this many bytes, and of the rest of their batch. */
 function firstKeeping({ messages }: ModelPartition, bytes: number): number {
   let first = messages.length
-  for (let kept = 0; first > 0 && (kept < bytes || isInBatch(messages, first)); ) kept += messages[--first]!.bytes
+  for (let kept = 0; first > 0 && (kept < bytes || isInBatch(messages, first));) kept += messages[--first]!.bytes
   return first
 }

@@ -108,7 +108,7 @@ function run(seed: number, seen: Set<string>, drawn = DRAWN): void {
 
 // Each seed is a test of its own, so that a slow machine does not reach the timeout.
 const seen = new Set<string>()
-const seeds = fc.sample(fc.noBias(fc.nat()), runs(30))
+const seeds = await fc.sample(fc.noBias(fc.nat()), { numRuns: runs(30) })
 
 it.for(seeds)('usage stays exact and within the quotas, and returns to zero (seed %i)', { timeout: 120_000 }, (seed) =>
   run(seed, seen),

@@ -33,7 +33,7 @@ function list(version?: number) {
 const places = (messages: readonly Pick<LogRange, 'index' | 'position'>[]) =>
   messages.map(({ index, position }) => `${index} ${position}`)
 
-it('reads what pops then return, at any position, after changes at both ends and in the middle', () => {
+it('reads what pops then return, at any position, after changes at both ends and in the middle', async () => {
   const end = fc.constantFrom<ListEnd>('left', 'right')
   const step = fc.record({
     end,
@@ -54,7 +54,7 @@ it('reads what pops then return, at any position, after changes at both ends and
     const popped = Array.from({ length }, () => run({ type: 'pop', name, end: 'left', max: 1 }).logRanges[0]!)
     expect(read.join()).toBe(places(popped).join())
   })
-  fc.assert(property, { numRuns: runs(100), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(100), endOnFailure: true })
 })
 
 function longList(version?: number) {

@@ -101,7 +101,7 @@ describe('The last generated id', () => {
     expect(info()).toMatchObject({ length: 0, lastId: id + added })
   })
 
-  it('is that of the newest readable message when transactions overlap and their records are sealed', () => {
+  it('is that of the newest readable message when transactions overlap and their records are sealed', async () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant('send'), producer: fc.nat(3) }),
       fc.record({ type: fc.constantFrom('commit', 'abort'), producer: fc.nat(2) }),
@@ -128,7 +128,7 @@ describe('The last generated id', () => {
     })
     const overlap = [0, 1].map((producer) => ({ type: 'send', producer }))
     const commits = [1, 0].map((producer) => ({ type: 'commit', producer }))
-    fc.assert(property, { numRuns: runs(100), examples: [[[...overlap, ...commits]]] })
+    await fc.assert(property, { numRuns: runs(100), examples: [[[...overlap, ...commits]]] })
   })
 })
 

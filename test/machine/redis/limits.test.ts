@@ -171,7 +171,7 @@ it('A pipeline whose messages have other destinations is malformed, and one befo
   expect(codeOf(old.world.apply(frameOf(old.client, [push('a')])))).toBe('Protocol')
 })
 
-it('A pending list keeps its order across its chunks', () => {
+it('A pending list keeps its order across its chunks', async () => {
   const change = fc.tuple(fc.boolean(), fc.nat(1500), fc.nat(600))
   const property = fc.property(fc.array(change, { minLength: 10 }), (changes) => {
     const [list, ids] = [new PendingList(), new Set<number>()]
@@ -188,5 +188,5 @@ it('A pending list keeps its order across its chunks', () => {
       sorted.filter((id) => id >= 700),
     ])
   })
-  fc.assert(property, { numRuns: runs(100) })
+  await fc.assert(property, { numRuns: runs(100) })
 })

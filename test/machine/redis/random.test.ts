@@ -50,7 +50,7 @@ function plain(result: Result, operation: Operation, client: RandomRedisClient, 
   }
 }
 
-it('Operations give the results of the model, through checkpoints, seals and compaction', () => {
+it('Operations give the results of the model, through checkpoints, seals and compaction', async () => {
   const seen = new Set<string>()
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, model, { world, client: sender }] = [new Chooser(seed), new RedisModel(), scene()]
@@ -122,7 +122,7 @@ it('Operations give the results of the model, through checkpoints, seals and com
     }
     expectMessagesInLog(world, model, client)
   })
-  fc.assert(property, { numRuns: fewRuns(60), endOnFailure: true })
+  await fc.assert(property, { numRuns: fewRuns(60), endOnFailure: true })
   if (!hasAllRuns) return
   const sealed = ['range', 'take', 'retake', 'claim', 'claimIdle'].map((type) => `${type} from a segment`)
   const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
@@ -174,7 +174,7 @@ function expectMessagesInLog({ machine, entries }: World, { keys }: RedisModel, 
   }
 }
 
-it('In an offloading stream, groups get only the sealed entries that the sender has loaded, and drop lost ones', () => {
+it('In an offloading stream, groups get only the sealed entries that the sender has loaded, and drop lost ones', async () => {
   const seen = new Set<string>()
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, { world, client: sender }] = [new Chooser(seed), scene()]
@@ -240,22 +240,22 @@ it('In an offloading stream, groups get only the sealed entries that the sender 
     }
     expectEqual(machine.inspect(brokenInvariants), [])
   })
-  fc.assert(property, { numRuns: Math.max(8, runs(8)), endOnFailure: true })
+  await fc.assert(property, { numRuns: Math.max(8, runs(8)), endOnFailure: true })
   const cases = ['unloaded', 'retake', 'claim', 'claimIdle', 'intact in a damaged object', 'lost only for the sender']
   expect([...seen]).toEqual(expect.arrayContaining(cases))
 })
 
-it('Pipelines among all other features break no invariant, and restarts change nothing', () => {
+it('Pipelines among all other features break no invariant, and restarts change nothing', async () => {
   const seen = new Set<unknown>()
   const property = fc.property(fc.noBias(randomLog), (log) => {
     const restarts = applyWithRestarts(withRandomPipelines(log), randomOf(log))
     for (const { sections } of restarts) for (const section of sections) seen.add(section)
   })
-  fc.assert(property, { numRuns: fewRuns(50), endOnFailure: true })
+  await fc.assert(property, { numRuns: fewRuns(50), endOnFailure: true })
   if (hasAllRuns) expect([...seen]).toEqual(expect.arrayContaining(REDIS_SECTIONS))
 })
 
-it('No damaged byte of a pipeline makes the machine throw, or breaks an invariant', () => {
+it('No damaged byte of a pipeline makes the machine throw, or breaks an invariant', async () => {
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const [random, { world, client: sender }] = [new Chooser(seed), scene(new World())]
     const { machine } = world
@@ -275,5 +275,5 @@ it('No damaged byte of a pipeline makes the machine throw, or breaks an invarian
     }
     expect(machine.stateHash()).toHaveLength(16)
   })
-  fc.assert(property, { numRuns: runs(100), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(100), endOnFailure: true })
 })

@@ -66,7 +66,7 @@ it.for([
   expect(made.fits([pop('right', 'to'), push('to')], 8)).toBe(fits)
 })
 
-it('Random moves are refused if and only if the moved elements exceed the limit', () => {
+it('Random moves are refused if and only if the moved elements exceed the limit', async () => {
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
     const random = new Chooser(seed)
     const end = () => random.oneOf<ListEnd>('left', 'right')
@@ -89,5 +89,5 @@ it('Random moves are refused if and only if the moved elements exceed the limit'
     })
     expect(fits(operations, 3)).toBe(moved <= 16)
   })
-  fc.assert(property, { numRuns: Math.max(200, runs(1000)) })
+  await fc.assert(property, { numRuns: Math.max(200, runs(1000)) })
 })

@@ -9,9 +9,9 @@ const topic = fc.array(word, { minLength: 1, maxLength: 6 }).map((words) => word
 const pattern = fc.array(patternWord, { minLength: 1, maxLength: 6 }).map((words) => words.join('.'))
 
 describe('a topic trie', () => {
-  it('finds what matches by definition, each once, while patterns come and go', () => {
+  it('finds what matches by definition, each once, while patterns come and go', async () => {
     const binding = fc.record({ pattern, value: fc.nat({ max: 4 }), remove: fc.boolean() })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(binding, { maxLength: 30 }), fc.array(topic, { maxLength: 10 }), (bindings, topics) => {
         const trie = new TopicTrie<number>()
         const bound = new Map<string, [string, number]>()

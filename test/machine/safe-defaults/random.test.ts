@@ -27,13 +27,13 @@ const STEPS = 500
 const MORE_RUNS_MAX = 100
 const STREAMS = ['s', 'b.s', 'x.y', 'own']
 
-it('No command loses a confirmed message, deletes what nobody chose, or sweeps what its protocol never used', () => {
+it('No command loses a confirmed message, deletes what nobody chose, or sweeps what its protocol never used', async () => {
   const others = ['publish', 'settle', 'flow', 'batch', 'stored batch', 'raw command', 'conversion']
   const missing = new Set([...commandTypes, ...Object.keys(operationRows).map((type) => `Redis ${type}`), ...others])
   const property = fc.property(randomLog, (log) => run(log, missing))
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let more = 0; more === 0 || (more <= MORE_RUNS_MAX && missing.size > 0); more++) {
-    fc.assert(property, { numRuns: more === 0 ? runs(30) : 1, seed: seed + more, endOnFailure: true })
+    await fc.assert(property, { numRuns: more === 0 ? runs(30) : 1, seed: seed + more, endOnFailure: true })
     if (!hasAllRuns) return
   }
   expect([...missing]).toEqual([])

@@ -25,7 +25,7 @@ export function largeState(size: number) {
   const { world, client, configure, send } = scene(new World())
   const each = <T>(make: (i: number) => T) => Array.from({ length: size }, (_, i) => make(i))
   const run = (frames: readonly TestFrame[]) => {
-    for (let left = frames; left.length > 0; ) {
+    for (let left = frames; left.length > 0;) {
       // The commands that an entry leaves over are sent again.
       const gap = world.apply(...left).find((effect) => effect.type === 'gap')
       left = gap === undefined ? [] : left.filter((frame) => 'sequence' in frame && frame.sequence >= gap.expected)

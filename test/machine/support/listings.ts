@@ -23,7 +23,7 @@ export function listAll(
   filter?: DeadLetterFilter,
 ): QueuedCopy[] {
   const all: QueuedCopy[] = []
-  for (let after: ListCursor | undefined; ; ) {
+  for (let after: ListCursor | undefined; ;) {
     const page = finish(machine.queues.list(queue, state, after, pageSize, filter)!)
     all.push(...page.map(({ copy }) => copy))
     if (page.length < pageSize) return all

@@ -74,7 +74,7 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
 export function readStore(machine: Machine, name: string, from: number, snapshotAt: number, countMax: number) {
   const { identity } = machine.streams.info(name)!
   const read: [offset: number, index: number, position: number][] = []
-  for (let offset = from; ; ) {
+  for (let offset = from; ;) {
     const { ranges, searched } = machine.streams.planRead(
       name,
       { identity, offsets: [offset], snapshotAt: [snapshotAt], waitMs: 0 },

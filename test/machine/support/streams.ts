@@ -25,7 +25,7 @@ export function readAll(machine: Machine, name: string, reading: Reading = {}): 
   if (maxBytes !== undefined) return [readStore(machine, name, 0, 0, Infinity)!]
   const { ends, bytesMax = Infinity, countMax = Infinity } = reading
   const read = partitions.map((): ReadMessage[] => [])
-  for (let offsets = reading.offsets ?? partitions.map(() => OLDEST_OFFSET); ; ) {
+  for (let offsets = reading.offsets ?? partitions.map(() => OLDEST_OFFSET); ;) {
     const { gap, sealed, ranges, ...plan } = machine.streams.planRead(
       name,
       { identity, offsets, ...(ends && { ends }), waitMs: 0 },

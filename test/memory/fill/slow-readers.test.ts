@@ -153,7 +153,7 @@ const scenarios: Record<string, Scenario> = {
       closeAfterTest({ close: async () => sqs.destroy() })
       const { QueueUrl } = await sqs.createQueue({ QueueName })
       return async () => {
-        for (let left = MESSAGES; left > 0; ) {
+        for (let left = MESSAGES; left > 0;) {
           const { Messages = [] } = await sqs.receiveMessage({ QueueUrl, MaxNumberOfMessages: 10 })
           left -= Messages.length
           Messages.forEach(got)

@@ -339,7 +339,7 @@ export class RaftLike {
     const mark = this.checkpoint?.mark.index ?? 0
     const settled = Math.max(mark, this.#state.hardState.commit)
     const found = new Set<number>()
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const entries = await this.world.settle(this.log.readHeld(from, 3_000))
       if (entries.length === 0) break
       for (const entry of entries) {

@@ -48,7 +48,7 @@ export class World {
       settled = true
     }
     promise.then(mark, mark)
-    for (let quiet = 0; !settled; ) {
+    for (let quiet = 0; !settled;) {
       const { steps } = this.scheduler
       await this.scheduler.runUntil(
         this.scheduler.now() + 1_000,

@@ -37,7 +37,7 @@ async function expectCleaned(cluster: Cluster): Promise<void> {
 }
 
 it('A single node keeps every last value, at whichever step it loses its power', async () => {
-  for (let lastCut = 0, isOver = false; !isOver; ) {
+  for (let lastCut = 0, isOver = false; !isOver;) {
     const cluster = await upgraded(1)
     const node = cluster.nodes[0]!
     const { checkpointing, replica } = node.core!

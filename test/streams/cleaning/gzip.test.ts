@@ -4,7 +4,7 @@ import { gzip } from '../../../node/record-batches/gzip.ts'
 import { Random } from '../../support/random.ts'
 
 function compress(input: Uint8Array): Uint8Array {
-  for (const steps = gzip(input); ; ) {
+  for (const steps = gzip(input); ;) {
     const step = steps.next()
     if (step.done) return step.value
   }

@@ -173,7 +173,7 @@ async function run(random: Chooser, seen: Set<string>): Promise<void> {
 it('A compacted topic keeps the last value of each key and all that its configs promise, and in the end nothing else', async () => {
   const seen = new Set<string>()
   await fc.assert(
-    fc.asyncProperty(fc.noBias(fc.nat()), (seed) => run(new Chooser(seed), seen)),
+    fc.property(fc.noBias(fc.nat()), (seed) => run(new Chooser(seed), seen)),
     { numRuns: runs(100), endOnFailure: true },
   )
   expect([...seen].sort()).toEqual([

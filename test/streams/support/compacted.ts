@@ -167,7 +167,7 @@ export function compactedTopic(
     /** Reads the committed records, as Kafka's Fetch does. */
     async fetch(from = offsets().first, bytesMax = 100_000): Promise<Row[]> {
       const rows: Row[] = []
-      for (let offset = from, end = offsets().stable; offset < end; ) {
+      for (let offset = from, end = offsets().stable; offset < end;) {
         const page = await world.run(() =>
           reader.read({ stream: 'c', streamId, partition: 0, offset, end, bytesMax, withAborted: false }),
         )

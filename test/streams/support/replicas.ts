@@ -189,7 +189,7 @@ export class Replica {
   read(segment: StreamSegment, from = segment.first, bytesMax = 1 << 20, countMax = Infinity): Promise<Read[]> {
     return this.#world.run(async () => {
       const all: Read[] = []
-      for (let offset = from; offset < segment.next; ) {
+      for (let offset = from; offset < segment.next;) {
         const read = await this.segments.reader.read(segment, offset, bytesMax, countMax)
         const before = offset
         if ('lostUntil' in read) while (offset < read.lostUntil) all.push({ offset: offset++, body: undefined })

@@ -130,7 +130,7 @@ async function fetchPage({ kafka, history, random }: Context, topic: string, fro
 export async function readWithKafka(context: Context, topic: string, from = 0): Promise<Written[]> {
   const end = await context.kafka.use((client) => client.offsetAt(topic, -1).then(succeeded))
   const read: Written[] = []
-  for (let offset = from; offset < end.offset; ) {
+  for (let offset = from; offset < end.offset;) {
     const { messages, next } = await fetchPage(context, topic, offset)
     read.push(...messages)
     offset = next

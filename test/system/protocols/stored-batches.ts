@@ -121,7 +121,7 @@ async function bindDuringWrites(context: Context, topic: string): Promise<Writte
 /** Receives until it has `count` different messages. Returns undefined if the cluster is too slow for that. */
 async function drain({ sdk, history }: Context, queue: string, count: number): Promise<Written[] | undefined> {
   const received = new Set<Written>()
-  for (let empty = 0; received.size < count; ) {
+  for (let empty = 0; received.size < count;) {
     const deliveries = await sdk.queue(queue).receive({ max: 100, waitMs: 500 })
     for (const { body } of deliveries) received.add(history.read(body))
     await Promise.all(deliveries.map((delivery) => delivery.ack()))

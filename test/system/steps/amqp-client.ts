@@ -21,7 +21,7 @@ export class AmqpClient {
       if (type !== FrameType.heartbeat) commands.read(type, payload)
       return true
     })
-    socket.on('data', (chunk) => frames.push(chunk))
+    socket.on('data', (chunk: Buffer) => frames.push(chunk))
   }
 
   async open(): Promise<this> {

@@ -4,8 +4,8 @@ import { fc, runs } from '../../support/property.ts'
 
 const MIB = 1024 * 1024
 
-it('a released buffer is used again for a similar length, and is at most an eighth too large', () => {
-  fc.assert(
+it('a released buffer is used again for a similar length, and is at most an eighth too large', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 8 * 1024, max: 4 * MIB }), (length) => {
       const first = takeBuffer(length)
       expect([first.length, first.byteOffset]).toEqual([length, 0])

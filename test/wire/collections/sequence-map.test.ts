@@ -9,8 +9,8 @@ const number = fc.oneof(
 )
 const step = fc.record({ adds: fc.boolean(), number })
 
-it('behaves like a Map under random inserts, replacements and deletes', () => {
-  fc.assert(
+it('behaves like a Map under random inserts, replacements and deletes', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const table = new SequenceMap<{ i: number }>()
       const model = new Map<number, { i: number }>()

@@ -40,8 +40,8 @@ describe('a deliver frame', () => {
     )
   })
 
-  it('decodes to the deliveries that were encoded, with consecutive numbers', () => {
-    fc.assert(
+  it('decodes to the deliveries that were encoded, with consecutive numbers', async () => {
+    await fc.assert(
       fc.property(
         fc.array(row, { maxLength: 20 }),
         fc.nat(1e9),

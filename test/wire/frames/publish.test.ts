@@ -55,8 +55,8 @@ describe('a publish frame', () => {
     )
   })
 
-  it('decodes to the messages that were encoded, wherever it lies in a buffer', () => {
-    fc.assert(
+  it('decodes to the messages that were encoded, wherever it lies in a buffer', async () => {
+    await fc.assert(
       fc.property(fc.array(message, { minLength: 1, maxLength: 30 }), fc.nat(20), (messages, before) => {
         const frame = frameOf(messages)
         const expected = messages.map(([topic, bytes]) => [topic, [...bytes]])
@@ -88,8 +88,8 @@ describe('a publish frame', () => {
     }
   })
 
-  it('never makes its reader throw on random bytes with a correct length', () => {
-    fc.assert(
+  it('never makes its reader throw on random bytes with a correct length', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 48, maxLength: 200 }), (bytes) => {
         const view = viewOf(bytes)
         view.setUint8(1, 1)
@@ -162,8 +162,8 @@ function frameWith(all: readonly MessageAttributes[]): Uint8Array {
 }
 
 describe('attributes of messages', () => {
-  it('arrive as they were given, beside messages that have none', () => {
-    fc.assert(
+  it('arrive as they were given, beside messages that have none', async () => {
+    await fc.assert(
       fc.property(fc.array(attributes, { minLength: 1, maxLength: 20 }), (all) => {
         const whole = read(frameWith(all))!
         expect(all.map((_, i) => whole.attributesOf(i) ?? {})).toEqual(all)

@@ -12,9 +12,9 @@ function decoded(frame: Uint8Array): unknown[][] {
   return rows.map((row) => row.map((field) => (field instanceof Uint8Array ? Uint8Array.from(field) : field)))
 }
 
-it('requests arrive as they were, whatever their topics, numbers and messages', () => {
+it('requests arrive as they were, whatever their topics, numbers and messages', async () => {
   const request = fc.tuple(fc.maxSafeNat(), fc.string({ unit: 'grapheme' }), fc.double({ min: 0, noNaN: true }), bytes)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request), (rows: RequestItem[]) => {
       const frame = encodeRowFrame(FrameKind.request, rows)
       expect(frame[0]).toBe(FrameKind.request)

@@ -99,8 +99,8 @@ describe('session frames', () => {
     },
   )
 
-  it('can confirm any sequence, and a confirm that is truncated throws RangeError', () => {
-    fc.assert(fc.property(fc.maxSafeNat(), (upTo) => decodeConfirmFrame(encodeConfirmFrame(0, upTo)) === upTo))
+  it('can confirm any sequence, and a confirm that is truncated throws RangeError', async () => {
+    await fc.assert(fc.property(fc.maxSafeNat(), (upTo) => decodeConfirmFrame(encodeConfirmFrame(0, upTo)) === upTo))
     for (const cut of prefixes(encodeConfirmFrame(0, 7))) expect(() => decodeConfirmFrame(cut)).toThrow(RangeError)
   })
 

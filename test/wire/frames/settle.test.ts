@@ -43,8 +43,8 @@ describe('a settle frame', () => {
     )
   })
 
-  it('decodes to the items that were encoded', () => {
-    fc.assert(
+  it('decodes to the items that were encoded', async () => {
+    await fc.assert(
       fc.property(fc.array(item, { maxLength: 20 }), (items) => {
         const frame = encodeSettleFrame(stamp, items)
         expect(count(frame)).toBe(items.length)

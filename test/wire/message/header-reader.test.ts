@@ -20,9 +20,9 @@ const plain = fc.oneof(
 const name = text.filter((each) => each !== '__proto__')
 
 describe('The headers of an encoded message', () => {
-  it('have the same text as those that the publisher gave', () => {
+  it('have the same text as those that the publisher gave', async () => {
     const given = fc.record({ body: text, headers: fc.dictionary(name, plain), correlationId: text })
-    fc.assert(
+    await fc.assert(
       fc.property(given, ({ body, headers, correlationId }) => {
         const opaque = { amqp: new Uint8Array(300) }
         const message = encodeMessage(body, { ...opaque, correlationId, headers })

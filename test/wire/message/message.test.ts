@@ -36,8 +36,8 @@ describe('a message', () => {
     expect(hex(encodeMessage('hi', { replyTo: 'a' }))).toBe('01' + '0d000000' + 'de0001a77265706c79546fa161' + 'a26869')
   })
 
-  it('decodes to the body and the properties that were encoded', () => {
-    fc.assert(
+  it('decodes to the body and the properties that were encoded', async () => {
+    await fc.assert(
       fc.property(json, fc.option(properties, { nil: undefined }), (body, given) => {
         const { body: raw, properties: read } = decodeMessage(encodeMessage(body, given))
         expect(decode(raw)).toEqual(body)

@@ -54,9 +54,9 @@ describe('the SDK’s check of names', () => {
     },
   )
 
-  it('validates every well-formed string as the cluster does', () => {
+  it('validates every well-formed string as the cluster does', async () => {
     const units = fc.constantFrom('a', 'é', '.', ' ', '*', '#', '\u0001', '\u2028', '\u0085', '😀', '-')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(units, { maxLength: 12 }), (parts) => {
         const name = parts.join('')
         expect(errorOf(checkTopic, name) === undefined).toBe(topicProblem(name) === undefined)

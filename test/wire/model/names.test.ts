@@ -28,8 +28,8 @@ describe('names', () => {
     expect(patternProblem(name)).toBeTypeOf('string')
   })
 
-  it('are checked without an exception, whatever they are', () => {
-    fc.assert(
+  it('are checked without an exception, whatever they are', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 300 }), (name) => {
         for (const problem of [topicProblem(name), patternProblem(name), queueNameProblem(name)]) {
           expect(problem === undefined || problem.length > 0).toBe(true)

@@ -48,10 +48,10 @@ function allTopics(): string[][] {
   return topics
 }
 
-it('a pattern covers another one only if it matches all of its topics, and always if that one has no #', () => {
+it('a pattern covers another one only if it matches all of its topics, and always if that one has no #', async () => {
   const topics = allTopics()
   const pattern = fc.array(fc.constantFrom('a', 'b', '*', '#'), { minLength: 1, maxLength: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, pattern, (wide, narrow) => {
       const isCovered = covers(wide.join('.'), narrow.join('.'))
       const isWider = topics.every((topic) => !matches(narrow, topic) || matches(wide, topic))
@@ -95,7 +95,7 @@ it.each(['', 'a b', 'a:b', 'a\n', 'a'.repeat(64)])('no user can have the name %j
   expect(loginNameProblem('user', name)).toBeDefined()
 })
 
-it('prefixes cover, overlap and include as their names do', () => {
+it('prefixes cover, overlap and include as their names do', async () => {
   const names: string[][] = [[]]
   for (const name of names)
     if (name.length < 4) for (const word of ['a', 'ab', 'abz', 'az', 'z']) names.push([...name, word])
@@ -112,7 +112,7 @@ it('prefixes cover, overlap and include as their names do', () => {
       fc.constantFrom('a', 'ab', '*', '#', 'a*', 'ab*'),
     )
     .map(([first, last]) => [...first, last].join('.'))
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, pattern, (wide, narrow) => {
       const common = names.slice(1).filter((name) => isMatch(narrow, name))
       expect(sharesNames(wide, narrow)).toBe(common.some((name) => isMatch(wide, name)))

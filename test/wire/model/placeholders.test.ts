@@ -46,9 +46,9 @@ const template = fc
   .map(([first, before, after]) => `${first}${before}.{{sub}}${after}`)
   .filter((pattern) => placeholderProblem(pattern) === undefined)
 
-it("lets no claim's value reach the names of another value", () => {
+it("lets no claim's value reach the names of another value", async () => {
   const claims = fc.record({ sub: value, org: value })
-  fc.assert(
+  await fc.assert(
     fc.property(template, claims, claims, (pattern, first, second) => {
       fc.pre(first.sub !== second.sub)
       const [a, b] = [first, second].map((each) => {
@@ -69,9 +69,9 @@ it("lets no claim's value reach the names of another value", () => {
   )
 })
 
-it('gives an escaped pattern the meaning that it had without placeholders', () => {
+it('gives an escaped pattern the meaning that it had without placeholders', async () => {
   const literal = fc.array(fc.constantFrom('{', '}', '{{', '}}', 'sub', '.'), { maxLength: 8 })
-  fc.assert(
+  await fc.assert(
     fc.property(literal, (parts) => {
       const [pattern, escaped] = [parts.join(''), escapeBraces(parts.join(''))]
       expect(placeholderProblem(escaped)).toBeUndefined()

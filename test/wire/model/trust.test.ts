@@ -76,7 +76,7 @@ it("A value may contain '&' from machine version 10 on, and a DNS name has no ca
 
 const textOf = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), minLength: 1, maxLength: 12 })
 
-it('A rule parses into the parts that it was made of, and matches only an identity that has them all', () => {
+it('A rule parses into the parts that it was made of, and matches only an identity that has them all', async () => {
   const condition = fc.record({ claim: textOf(...'ab.:é'), value: textOf(...'ab.:=/*😀') })
   const conditions = fc.uniqueArray(condition, { selector: ({ claim }) => claim, minLength: 1 })
   const property = fc.property(textOf(...'ab1'), conditions, fc.nat(), (issuer, conditions, index) => {
@@ -88,10 +88,10 @@ it('A rule parses into the parts that it was made of, and matches only an identi
     const { claim, value } = conditions[index % conditions.length]!
     expect(matchesRule(rule, { issuer, claims: { ...claims, [claim]: `${value}a` } })).toBe(false)
   })
-  fc.assert(property, { numRuns: runs(3000) })
+  await fc.assert(property, { numRuns: runs(3000) })
 })
 
-it('Any text is refused or parses without loss, and no rule matches an identity without claims', () => {
+it('Any text is refused or parses without loss, and no rule matches an identity without claims', async () => {
   const nearMiss = textOf('a', 'a=b', '&a=b', '__proto__', 'constructor.name=Object', ...':&=. \n')
   const texts = fc.oneof(
     fc.string({ unit: 'binary' }),
@@ -106,7 +106,7 @@ it('Any text is refused or parses without loss, and no rule matches an identity 
     valid++
     expect(`${rule.issuer}:${rule.conditions.map(({ claim, value }) => `${claim}=${value}`).join('&')}`).toBe(text)
   })
-  fc.assert(property, { numRuns: runs(10_000) })
+  await fc.assert(property, { numRuns: runs(10_000) })
   expect(valid).toBeGreaterThan(0)
 })
 

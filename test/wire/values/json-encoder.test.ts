@@ -29,7 +29,7 @@ function expectSameAsParse(json: string): void {
   ).toEqual(expected)
 }
 
-it('gives the consumer what JSON.parse gives, and rejects the same', () => {
+it('gives the consumer what JSON.parse gives, and rejects the same', async () => {
   const pieces = [
     ...'{}[],:"\\ \n\t\u00a0-+.019eEuü',
     '\ud83d',
@@ -48,7 +48,7 @@ it('gives the consumer what JSON.parse gives, and rejects the same', () => {
   })
   const texts = fc.oneof(fc.json({ stringUnit: 'binary' }), damaged, fc.string({ unit: piece, maxLength: 8 }))
   const withoutProto = texts.filter((json) => !json.includes('__proto__'))
-  fc.assert(fc.property(withoutProto, expectSameAsParse), { numRuns: 3_000, seed: 1 })
+  await fc.assert(fc.property(withoutProto, expectSameAsParse), { numRuns: 3_000, seed: 1 })
 })
 
 it.each(['-0', '{"a":1,"b":2,"a":3}', '{"__proto\\u005f_":1}', '{"toJSON":1}', '[1,]', '"\\', '\ufeff1', ''])(

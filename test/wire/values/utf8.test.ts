@@ -4,7 +4,7 @@ import { fc } from '../../support/property.ts'
 
 const text = fc.oneof(fc.string({ maxLength: 40 }), fc.string({ unit: 'binary', maxLength: 40 }))
 
-it('writes and reads the same bytes as TextEncoder and TextDecoder', () => {
+it('writes and reads the same bytes as TextEncoder and TextDecoder', async () => {
   const check = (written: string) => {
     const expected = new TextEncoder().encode(written)
     const ready = readyText(written)
@@ -18,7 +18,7 @@ it('writes and reads the same bytes as TextEncoder and TextDecoder', () => {
       expect(read(bytes, 1, bytes.length - 1)).toBe(decoder.decode(expected))
     }
   }
-  fc.assert(fc.property(text, check))
+  await fc.assert(fc.property(text, check))
 })
 
 it('rejects bytes that are not UTF-8, in short and in long strings', () => {

@@ -72,13 +72,13 @@ const anything = fc.anything({
   withSet: true,
   withSparseArray: true,
   withTypedArray: true,
-  withUnicodeString: true,
+  stringUnit: 'binary',
 })
 
 describe('a body', () => {
-  it('arrives as the value that was sent, whatever it is, or is rejected', () => {
+  it('arrives as the value that was sent, whatever it is, or is rejected', async () => {
     let refused = 0
-    fc.assert(
+    await fc.assert(
       fc.property(anything, (body) => {
         const problem = problemOf(body)
         if (problem === 'none') return expectSame(carried(body), documented(body))
@@ -90,19 +90,19 @@ describe('a body', () => {
     expect(refused).toBeLessThan(300)
   })
 
-  it('can be read by clients of the first release, and as the same value if JSON can express it', () => {
-    fc.assert(
+  it('can be read by clients of the first release, and as the same value if JSON can express it', async () => {
+    await fc.assert(
       fc.property(anything, (body) => {
         if (problemOf(body) === 'none') carriedToOldClient(body)
       }),
       { numRuns: runs(1_000) },
     )
     const json = fc.jsonValue().filter((value) => !JSON.stringify(value).includes('__proto__'))
-    fc.assert(fc.property(json, (body) => expectSame(carriedToOldClient(body), body)))
+    await fc.assert(fc.property(json, (body) => expectSame(carriedToOldClient(body), body)))
   })
 
-  it('of a client of the first release is read as that client would', () => {
-    fc.assert(
+  it('of a client of the first release is read as that client would', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (body) => {
         expect(decodeBody(encode(body))).toEqual(decode(encode(body)))
       }),
@@ -339,7 +339,7 @@ describe('a body', () => {
 })
 
 describe('untrusted bytes', () => {
-  it('give a value or an Error, even if they are truncated or changed', () => {
+  it('give a value or an Error, even if they are truncated or changed', async () => {
     const body = {
       a: [1, -0, 'ü', 2n ** 70n],
       m: new Map([[{}, new Set([1])]]),
@@ -355,7 +355,7 @@ describe('untrusted bytes', () => {
         expect(error).toBeInstanceOf(Error)
       }
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
         try {
           decodeBody(noise)

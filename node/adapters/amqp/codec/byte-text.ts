@@ -21,7 +21,7 @@ export function hasEscapes(text: string): boolean {
 export function textOfBytes(given: Uint8Array): string {
   const bytes = Buffer.from(given.buffer, given.byteOffset, given.length)
   let text = ''
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = bytes[at]!
     const sequence = bytes.subarray(at, at + (first < 0xc0 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4))
     const char = isUtf8(sequence) ? sequence.toString() : undefined

@@ -142,7 +142,7 @@ async function bindingsTo(call: Call, host: Namespace, type: DestinationType, de
 /** Lists all bindings that the caller may see, except those of the store of Redis's keys, which is no queue. */
 async function allBindings(call: Call): Promise<Binding[]> {
   const pages: Binding[][] = []
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = (await call.raw.query('queues', { after, consistent: true })) as { rows: QueueStats[]; next?: string }
     pages.push(page.rows.flatMap(({ queue, bindings }) => ownBindings(hostOf(call, queue), queue, bindings)))
     after = page.next

@@ -145,7 +145,7 @@ export class StreamReader {
       newest === undefined && end > first;
       end -= length, length *= 16
     ) {
-      for (let offset = Math.max(first, end - length); offset < end; ) {
+      for (let offset = Math.max(first, end - length); offset < end;) {
         const { offsets, ranges, gap } = await this.#page(0, beyondEnds.with(partition, offset))
         offset = offsets[partition]!
         for (const [number, from, count] of gap === undefined ? ranges : [gap]) {

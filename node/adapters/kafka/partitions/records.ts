@@ -70,7 +70,7 @@ function visit({ messages, ranges }: PartitionPage, from: number, visitor: Recor
   visitor.page?.(messages)
   let [row, offset] = [0, from]
   for (const [, first, count] of ranges) {
-    for (offset = first; offset < first + count; ) {
+    for (offset = first; offset < first + count;) {
       const stored = messages[row++]!
       const { records, message } = stored
       const isTaken =

@@ -94,7 +94,7 @@ export class RequestReader {
 
   resume(): void {
     this.#isHeld = false
-    for (let goesOn = true; goesOn && !this.#isHeld; ) {
+    for (let goesOn = true; goesOn && !this.#isHeld;) {
       if (this.#missingArguments > 0)
         goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
       else if (!this.#hasStarted) goesOn = this.#readStart()
@@ -194,7 +194,7 @@ export class RequestReader {
     const parts = left === 0 ? [] : [this.#buffer.subarray(this.#at)]
     // Join only as many chunks as are needed now, but at least 64 KiB if available. So a long backlog of input is not
     // copied all at once.
-    for (let size = left; size < Math.max(bytes, LINE_BYTES_MAX) && this.#chunks.size > 0; ) {
+    for (let size = left; size < Math.max(bytes, LINE_BYTES_MAX) && this.#chunks.size > 0;) {
       const chunk = this.#chunks.shift()!
       parts.push(chunk)
       size += chunk.length

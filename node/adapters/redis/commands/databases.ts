@@ -138,10 +138,7 @@ async function flush(connection: Connection, args: Args, databases: readonly num
   try {
     for (const database of databases) {
       for await (const names of pagesOf(connection, reads, database)) {
-        for (
-          let left = names.filter((name) => keyOf(name, database) && redis.belongsToRedis(name));
-          left.length > 0;
-        ) {
+        for (let left = names.filter((name) => keyOf(name, database) && redis.belongsToRedis(name)); left.length > 0;) {
           const transactions = left.map((name) => deletionOf(name, database))
           const { results, commands, stop } = await sendPipeline(redis, raw, transactions)
           deleted += results.length

@@ -62,7 +62,7 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
     // with `$` or `+` must start from the last readable entry, and not from the highest id.
     const needsLastEntry = range.findsEnd && hasOpenTransaction
     const entries: Entry[] = []
-    for (let page = first(); !('failure' in page); ) {
+    for (let page = first(); !('failure' in page);) {
       for (const part of await reads.entries(page.ranges, size))
         for (const entry of isReversed ? part.reverse() : part) entries.push(entry)
       const max = maxOf((needsLastEntry ? 1 : count) - entries.length)

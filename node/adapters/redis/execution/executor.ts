@@ -252,7 +252,7 @@ export class Executor {
     signal.addEventListener('abort', timeOut)
     try {
       this.#output.onBlocked()
-      for (let blocked = first; ; ) {
+      for (let blocked = first; ;) {
         this.#unpin(raw)
         this.#connection.load.end()
         if (!isOver && !signal.aborted) {

@@ -39,7 +39,7 @@ export function pushesOf({ commands }: Services, args: Args, reply: Reply): Requ
 export async function awaitLatePops(connection: Connection, error: Error, hasResult: () => boolean): Promise<boolean> {
   const { host, stopping } = connection.services
   if (!hasResult()) connection.hangUp(error.message)
-  for (let polls = 0; !hasResult() && !stopping.aborted && polls < READY_POLLS; ) {
+  for (let polls = 0; !hasResult() && !stopping.aborted && polls < READY_POLLS;) {
     await pause(systemClock, POLL_MS, stopping)
     polls = host.cluster.isReady ? polls + 1 : 0
   }

@@ -154,7 +154,7 @@ export class Planner implements Plan {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
     await runInTimeSlices(systemClock, this.router.prepare(this.#requests))
-    for (const slice = new TimeSlice(systemClock); this.#next < this.#requests.length; ) {
+    for (const slice = new TimeSlice(systemClock); this.#next < this.#requests.length;) {
       if (slice.isOver) await slice.next(systemClock)
       const request = this.#requests[this.#next]!
       const { args } = request

@@ -73,7 +73,7 @@ export class KeyEvents {
       await nextTurn(systemClock)
       if (this.#hasMissed) for (const listener of this.#listeners) listener.missed()
       this.#hasMissed = false
-      for (slice.begin(); this.#names.size > 0 && !slice.isOver; ) {
+      for (slice.begin(); this.#names.size > 0 && !slice.isOver;) {
         const name = this.#names.shift()!
         const channel = channelOfEvent(databaseOf(name), this.#events.shift()!)
         const key = bytesOfName(withoutDatabase(name))

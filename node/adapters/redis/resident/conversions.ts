@@ -204,7 +204,7 @@ export class Conversions {
 
   /** Sends the contents. Then finishes the keys that need more pieces, and carries the values that were refused. */
   async #convertAll(contents: ReadonlyMap<string, KeyContent>): Promise<void> {
-    for (let rest = [...contents.values()]; rest.length > 0; ) {
+    for (let rest = [...contents.values()]; rest.length > 0;) {
       const { results, stop } = await this.#ports.send(rest)
       rest = stop === undefined ? rest.slice(results.length) : []
     }
@@ -227,7 +227,7 @@ export class Conversions {
   async #sendPieces(name: string): Promise<void> {
     const { redis } = this.#connection.services.host
     let elements: { readonly version: string; readonly ranges: readonly LogRange[] } | undefined
-    for (let beginnings = 0; redis.formOf(name) === 'object'; ) {
+    for (let beginnings = 0; redis.formOf(name) === 'object';) {
       const progress = redis.conversionOf(name)
       if (progress === undefined) {
         if (++beginnings > ATTEMPTS_MAX) throw contended

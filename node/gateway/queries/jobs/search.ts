@@ -85,7 +85,7 @@ async function* searchQueue(
       const batch = sought.slice(at, at + limits.namedMessagesMax).filter(isSought)
       const byId = new Map(batch.map((job) => [jobKey(job.id), job]))
       const query = { name, unread, messages: batch.map(({ id }) => id) }
-      for (let after: string | undefined; batch.some(isSought); ) {
+      for (let after: string | undefined; batch.some(isSought);) {
         const page = await locateMessages(source, after === undefined ? query : { ...query, after }, {})
         for (const { topic, handle, state, attempt, ...id } of page?.messages ?? [])
           byId.get(jobKey(id))!.location = { queue: name, topic, handle, state, attempt }

@@ -70,7 +70,7 @@ function* findKeys(query: Query, context: QueryContext): Generator<undefined, Re
 
 /** Seeks again for each batch, since the index may change while the caller yields. */
 function* valueNames(machine: Machine, prefix: string, after: string): Iterable<string> {
-  for (let last: string | undefined = after; last !== undefined; ) {
+  for (let last: string | undefined = after; last !== undefined;) {
     const names: string[] = machine.redis.keys.valueNames(prefix, last, NAMES_PER_SEEK)
     yield* names
     last = names[NAMES_PER_SEEK - 1]

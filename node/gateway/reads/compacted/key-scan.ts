@@ -36,7 +36,7 @@ export async function visitKeys(
   const slice = new TimeSlice(clock)
   let [row, offset] = [0, from]
   for (const [, first, count] of page.ranges) {
-    for (offset = first; offset < first + count; ) {
+    for (offset = first; offset < first + count;) {
       const stored = page.messages[row++]!
       if (stored.records === undefined) visit(keyOfMessage(view, offset, stored, stored.message))
       else keysOfBatch(offset, stored.message).forEach(visit)

@@ -108,7 +108,7 @@ export class Snapshots {
       if (previous !== undefined) replaced.add(previous - first)
       if (offset < end && !lastOffsets.set(key, offset)) end = offset
     }
-    for (let offset = first; ; ) {
+    for (let offset = first; ;) {
       // From `end` on, the scan only looks for newer values of the keys that it has already seen. It can then skip the
       // compacted part of the partition, in which each key occurs only once.
       offset = Math.max(offset, view.partition.first, offset < end ? 0 : view.cleaning.cleanedTo)

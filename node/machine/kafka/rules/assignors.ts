@@ -123,7 +123,7 @@ function balance(shares: readonly Share[], free: PartitionId[], loads: number[])
   const neededFor = (load: number) => elsewhere.reduce((sum, each) => sum + Math.max(0, load - each), 0)
   // Find by binary search the highest `level` such that the pool can fill every member up to `level` partitions.
   let level = Math.min(...elsewhere)
-  for (let high = level + total; level < high; ) {
+  for (let high = level + total; level < high;) {
     const middle = Math.ceil((level + high) / 2)
     if (neededFor(middle) <= total) level = middle
     else high = middle - 1

@@ -186,7 +186,7 @@ export function planRanges(
 ): Pick<ReadPlan, 'ranges' | 'sealed'> {
   const heads = wanted.map((each): Head => ({ ...each, range: rangeAt(partitions[each.partition]!, each.offset) }))
   const ranges: PlannedRange[] = []
-  for (let bytes = 0, messages = 0; heads.length > 0 && bytes < bytesMax && messages < countMax; ) {
+  for (let bytes = 0, messages = 0; heads.length > 0 && bytes < bytesMax && messages < countMax;) {
     const head = heads.reduce((first, each) => (isEarlier(each.range, first.range) ? each : first))
     const { partition, offset, end, range } = head
     if ('segment' in range) {

@@ -186,7 +186,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
 function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRange[] {
   const { backlog } = queue
   const popped: MessageRange[] = []
-  for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
+  for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0;) {
     const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
     const last = isFromBack && isPlainList(backlog) ? takeLast(backlog) : undefined
     const range = last ?? (backlog.possiblePoison > 0 ? backlog.takePossiblePoison() : backlog.take(most, state.timeMs))

@@ -126,7 +126,7 @@ function addPiece(
 /** Returns false if the items are not valid entries of a stream. */
 function addItems(value: Values['list' | 'stream'], items: readonly string[]): boolean {
   if (value.type === 'list') for (const item of items) value.push('right', item)
-  for (let at = 0; value.type === 'stream' && at < items.length; ) {
+  for (let at = 0; value.type === 'stream' && at < items.length;) {
     const [id, count] = [items[at++], Number(items[at++])]
     if (!isIdText(id) || readId(id) <= value.lastId || !(count > 0 && count % 2 === 0 && at + count <= items.length))
       return false

@@ -237,7 +237,7 @@ export class DedupIds {
   /** Returns the number of the row that stores this dedup key and is still valid, or 0 if there is none. */
   #rowOf(name: DedupKey, nowMs: number): number {
     const { hash } = name
-    for (let row = this.#rowsToSearch(hash); row !== 0; ) {
+    for (let row = this.#rowsToSearch(hash); row !== 0;) {
       const page = this.#pages[row >>> PAGE_BITS]!
       const at = row & AT_MASK
       if (page.links[ROW_LINKS * at] === hash && isValid(page, at, nowMs) && page.hasName(at, name)) return row
@@ -469,7 +469,7 @@ export class DedupIds {
     const previous = this.#buckets
     const buckets = new Int32Array(2 * previous.length)
     for (let bucket = 0; bucket < previous.length; bucket += BUCKET_NUMBERS) {
-      for (let row = previous[bucket]!; row !== 0; ) {
+      for (let row = previous[bucket]!; row !== 0;) {
         const next = this.#nextOf(row)
         putFirst(buckets, row, this.#pages[row >>> PAGE_BITS]!)
         row = next

@@ -66,7 +66,7 @@ export function* rangesByUsage(
   first: number,
   range: MessageRange,
 ): IterableIterator<MessageRange> {
-  for (let i = 0; i < range.count; ) {
+  for (let i = 0; i < range.count;) {
     const usage = usageInQueue(state, state.usage.sender, frame.size(first + i))!
     let end = i + 1
     while (end < range.count && bytesInQueue(frame.size(first + end)) === usage.bytes) end++

@@ -75,7 +75,7 @@ function packTable(lua: Stack, depth: number): string {
       packed += popPacked(lua, depth)
     }
   } else {
-    for (lua.push(undefined); lua.next(); ) {
+    for (lua.push(undefined); lua.next();) {
       lua.pushCopy(-2)
       packed += popPacked(lua, depth) + popPacked(lua, depth)
     }

@@ -24,7 +24,7 @@ it.each(['(?i)orders', '\\Aorders', '[[:alpha:]]', 'a++', '('])('matches nothing
   expect(expression.filter(['orders', 'Aorders', 'a]', 'a'])).toEqual([])
 })
 
-it('never has patterns that match more than the expression, or an overlap that it denies', () => {
+it('never has patterns that match more than the expression, or an overlap that it denies', async () => {
   const atom = fc.constantFrom(
     'a',
     'b',
@@ -55,5 +55,5 @@ it('never has patterns that match more than the expression, or an overlap that i
     const covered = names.filter((name) => first.patterns.some((pattern) => covers(pattern, name)))
     expect(covered).toEqual(first.isExact ? matched : covered.filter((name) => matched.includes(name)))
   })
-  fc.assert(property, { numRuns: runs(1000) })
+  await fc.assert(property, { numRuns: runs(1000) })
 })

@@ -32,7 +32,7 @@ function stream(version?: number) {
   }
 }
 
-it('both kinds of group count like a model that visits each message', () => {
+it('both kinds of group count like a model that visits each message', async () => {
   const step = fc.tuple(fc.constantFrom('append', 'trim', 'read', 'rewind'), fc.integer({ min: 1, max: 6 }))
   const check = (steps: (readonly [string, number])[]) => {
     const { append, trim, commit, run, stats } = stream()
@@ -59,7 +59,7 @@ it('both kinds of group count like a model that visits each message', () => {
       expect(stats()).toMatchObject(Array(2).fill({ read, missed, lag: next - Math.max(first, offset) }))
     }
   }
-  fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 30 }), check), { numRuns: runs(100) })
+  await fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 30 }), check), { numRuns: runs(100) })
 })
 
 it('a new group has not missed what was removed before it', () => {

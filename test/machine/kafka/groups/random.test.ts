@@ -9,15 +9,15 @@ import { Consumers, type Step } from './consumers.ts'
 
 const STREAMS = ['s', 't', 'u']
 
-function forSeeds(numRuns: number, check: (random: Chooser) => void): void {
+async function forSeeds(numRuns: number, check: (random: Chooser) => void): Promise<void> {
   const property = fc.property(fc.noBias(fc.nat()), (seed) => check(new Chooser(seed)))
-  fc.assert(property, { numRuns, endOnFailure: true })
+  await fc.assert(property, { numRuns, endOnFailure: true })
 }
 
-it('No partition has two consumers, whatever is delayed or lost, and all have one when the faults end', () => {
+it('No partition has two consumers, whatever is delayed or lost, and all have one when the faults end', async () => {
   let count = 0
   const states = new Set<string | undefined>()
-  forSeeds(runs(100), (random) => {
+  await forSeeds(runs(100), (random) => {
     // Every tenth run restores the machine from a checkpoint after each entry.
     const { world, client, declare } = groupScene(count++ % 10 === 0 ? undefined : new World())
     const consumers = new Consumers(random, () => world.machine, STREAMS)
@@ -52,8 +52,8 @@ it('No partition has two consumers, whatever is delayed or lost, and all have on
   expect([...states]).toEqual(expect.arrayContaining(['assigning', 'reconciling', 'joining', 'stable']))
 })
 
-it('The uniform assignor is balanced, and with equal subscriptions moves partitions only to a new member', () => {
-  forSeeds(runs(200), (random) => {
+it('The uniform assignor is balanced, and with equal subscriptions moves partitions only to a new member', async () => {
+  await forSeeds(runs(200), (random) => {
     const streams = new Map(STREAMS.map((name, id) => [name, { id, partitions: 1 + random.below(12) }]))
     const [isEqual, all] = [random.chance(0.5), { topics: [], regex: '', streams: STREAMS }]
     const subscriptions = [all]

@@ -15,16 +15,20 @@ const ACCEPTED = ['batch', 'stored batch', ...PRODUCER_COMMANDS].map((type) => `
 const MORE_RUNS_MAX = 40
 
 /** Asserts the property, which removes from `missing` what it reaches. */
-function assertAndReach<T>(property: fc.IProperty<T>, numRuns: number, missing: ReadonlySet<unknown>): void {
+async function assertAndReach<T>(
+  property: fc.Property<T>,
+  numRuns: number,
+  missing: ReadonlySet<unknown>,
+): Promise<void> {
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let more = 0; more === 0 || (more <= MORE_RUNS_MAX && missing.size > 0); more++) {
-    fc.assert(property, { numRuns: more === 0 ? numRuns : 1, seed: seed + more, endOnFailure: true })
+    await fc.assert(property, { numRuns: more === 0 ? numRuns : 1, seed: seed + more, endOnFailure: true })
     if (!hasAllRuns) return
   }
   expect([...missing]).toEqual([])
 }
 
-it('Readers, groups, queues and compacted streams get exactly the committed messages of random producers', () => {
+it('Readers, groups, queues and compacted streams get exactly the committed messages of random producers', async () => {
   const missing = new Set([
     ...ACCEPTED,
     ...['DiskFull', 'Fenced', 'NotFound', 'OutOfSequence', 'Precondition'].map((code) => `batch ${code}`),
@@ -39,10 +43,10 @@ it('Readers, groups, queues and compacted streams get exactly the committed mess
     both.finish()
     for (const each of both.seen) missing.delete(each)
   })
-  assertAndReach(property, fewRuns(40), missing)
+  await assertAndReach(property, fewRuns(40), missing)
 })
 
-it('Producers among all other features break no invariant, and restarts change nothing', () => {
+it('Producers among all other features break no invariant, and restarts change nothing', async () => {
   const missing = new Set<unknown>([...ACCEPTED, ...BUCKET_CASES, ...PRODUCER_SECTIONS, 'rewrite'])
   let last: Restart | undefined
   const property = fc.property(randomLog, (log) => {
@@ -50,7 +54,7 @@ it('Producers among all other features break no invariant, and restarts change n
     for (const { sections } of restarts) for (const section of sections) missing.delete(section)
     last = restarts.at(-1) ?? last
   })
-  assertAndReach(property, fewRuns(40), missing)
+  await assertAndReach(property, fewRuns(40), missing)
   // The test of all features relies on this for its pairs of sections.
   expect([...overload(withProducers(last!)).sections]).toEqual(expect.arrayContaining(PRODUCER_SECTIONS))
 })

@@ -127,7 +127,7 @@ it('does not decode a stored batch with attributes', () => {
   expect(readPublishFrame(frame, viewOf(frame), 0, frame.length)).toBeUndefined()
 })
 
-it('survives any damage to the frame, and can be restored afterwards', () => {
+it('survives any damage to the frame, and can be restored afterwards', async () => {
   const damage = fc.tuple(fc.integer({ min: 40, max: 125 }), fc.oneof(fc.constantFrom(0, 1, 0x20, 0xff), fc.nat(255)))
   const property = fc.property(fc.array(damage, { minLength: 1, maxLength: 2 }), (damages) => {
     const { world, client, frameOf, stored } = storedScene()
@@ -137,5 +137,5 @@ it('survives any damage to the frame, and can be restored afterwards', () => {
     client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
     expect(world.machine.streams.segments().length).toBe(Number(isStored))
   })
-  fc.assert(property, { numRuns: runs(200) })
+  await fc.assert(property, { numRuns: runs(200) })
 })

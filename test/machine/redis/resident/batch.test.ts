@@ -37,7 +37,7 @@ function outcomeOf(pipelines: readonly Command[][][], keysMax = 100) {
   }
 }
 
-it('Replies, keys and counts are the same as with one pipeline for each transaction', () => {
+it('Replies, keys and counts are the same as with one pipeline for each transaction', async () => {
   const pipeline = fc.array(fc.array(command, { minLength: 1, maxLength: 2 }), { minLength: 4, maxLength: 12 })
   const property = fc.property(
     fc.array(pipeline, { minLength: 3, maxLength: 6 }),
@@ -47,7 +47,7 @@ it('Replies, keys and counts are the same as with one pipeline for each transact
       expect(outcomeOf(all, keysMax)).toEqual(outcomeOf(singly, keysMax))
     },
   )
-  fc.assert(property, { numRuns: runs(400) })
+  await fc.assert(property, { numRuns: runs(400) })
 })
 
 it('A key that many transactions change is written once', () => {

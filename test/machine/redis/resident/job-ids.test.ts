@@ -5,7 +5,7 @@ import { jobIdOf } from '../../../../node/machine/redis/frameworks/job-ids.ts'
 import { latin1Of } from '../../../../node/redis-keyspace/base/bytes.ts'
 import { fc, runs } from '../../../support/property.ts'
 
-it('The beginning of what zlib has compressed is restored, for each type of block', () => {
+it('The beginning of what zlib has compressed is restored, for each type of block', async () => {
   const piece = fc.oneof(fc.string(), fc.uint8Array({ maxLength: 200 }).map(latin1Of))
   const pieces = fc.array(fc.tuple(piece, fc.integer({ min: 1, max: 40 })), { size: 'medium' })
   const options = fc.record({
@@ -17,14 +17,14 @@ it('The beginning of what zlib has compressed is restored, for each type of bloc
     const data = latin1Of(compress(Buffer.from(text, 'latin1'), options))
     expect([isCompressed(data), inflateHead(data, 2_000)]).toEqual([true, text.slice(0, 2_000)])
   })
-  fc.assert(property, { numRuns: runs(1_000) })
+  await fc.assert(property, { numRuns: runs(1_000) })
 })
 
-it('Malformed compressed data gives a bounded result', () => {
+it('Malformed compressed data gives a bounded result', async () => {
   const property = fc.property(fc.uint8Array({ size: 'medium' }), (bytes) => {
     expect(inflateHead(`x\x9c${latin1Of(bytes)}`, 16).length).toBeLessThanOrEqual(16)
   })
-  fc.assert(property, { numRuns: runs(5_000) })
+  await fc.assert(property, { numRuns: runs(5_000) })
 })
 
 it.for([

@@ -33,7 +33,7 @@ it('A loop that never ends with placeholders costs little, also in a long attemp
   expect(machine.redis.scriptCosts()[0]!.units).toBeLessThan(100_000)
 })
 
-it('No command fails on a placeholder, and the first missing key is the one that version 7 names', () => {
+it('No command fails on a placeholder, and the first missing key is the one that version 7 names', async () => {
   const [current, earlier] = [sceneOfAllForms(), sceneOfAllForms(7)]
   const dump = multi('GET value0', 'HGETALL hash', 'LRANGE list0 0 -1', 'XRANGE stream0 - +', 'DBSIZE')
   const before = current.send(dump)
@@ -49,6 +49,6 @@ it('No command fails on a placeholder, and the first missing key is the one that
     expect([stop, current.send(dump)]).toEqual([earlier.send(transaction), before])
     guesses += others.length
   })
-  fc.assert(property, { numRuns: runs(300) })
+  await fc.assert(property, { numRuns: runs(300) })
   expect(guesses).toBeGreaterThan(0)
 })

@@ -19,7 +19,7 @@ function rowsOf(state: State): unknown[] {
   return rows.map(({ key, offset, expiresMs, value }) => [key, offset, expiresMs, value && [...itemsOf(value)]])
 }
 
-it('A restart after each entry changes nothing, and neither does a read or a refused transaction', () => {
+it('A restart after each entry changes nothing, and neither does a read or a refused transaction', async () => {
   const missing = new Set([
     ...['applied', 'unmet', 'resident', 'frozen', 'Forbidden', 'LimitExceeded', 'DiskFull'],
     ...['object to list', 'object to stream', 'logged to resident', 'overrun', 'credit', 'requeue'],
@@ -59,6 +59,6 @@ it('A restart after each entry changes nothing, and neither does a read or a ref
   })
   const { seed = Date.now() } = fc.readConfigureGlobal()
   for (let batch = 0; batch < BATCHES_MAX && missing.size > 0; batch++)
-    fc.assert(property, { numRuns: batch === 0 ? runs(40) : 1, seed: seed + batch, endOnFailure: true })
+    await fc.assert(property, { numRuns: batch === 0 ? runs(40) : 1, seed: seed + batch, endOnFailure: true })
   expect([...missing]).toEqual([])
 }, 1_800_000)
