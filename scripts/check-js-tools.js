@@ -110,8 +110,7 @@ async function traced(scratch, project) {
   const { nodeFileTrace } = createRequire(path.join(tracer, 'package.json'))('@vercel/nft')
   for (const program of ['service.mjs', 'use.cjs']) {
     const cwd = path.join(scratch, `traced ${program}`)
-    // Without this option, the tracer overlooks that `require` follows the condition `module-sync` on Node 20 too.
-    const { fileList } = await nodeFileTrace([path.join(project, program)], { base: project, moduleSyncCatchall: true })
+    const { fileList } = await nodeFileTrace([path.join(project, program)], { base: project })
     for (const file of fileList) cpSync(path.join(project, file), path.join(cwd, file))
     await runCleanly(process.execPath, [program], { cwd })
   }

@@ -47,7 +47,7 @@ jobs:
       - if: matrix.arguments != ''
         uses: actions/setup-go@v5
         with:
-          go-version: '1.24'
+          go-version: '1.27'
           cache: false
       # A check of single parts builds, and does not install.
       - if: matrix.arguments != ''

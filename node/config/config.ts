@@ -408,9 +408,12 @@ const schema = z.strictObject({
   tls: tlsSchema.optional(),
   bucket: bucketSchema.optional(),
   logger: z
-    .union([z.custom<Logger>(isLogger), z.enum(logLevels), z.literal(false)], {
-      error: `must be a logger, one of ${logLevels.join(', ')}, or false`,
-    })
+    .custom<Logger | (typeof logLevels)[number] | false>(
+      (value) => isLogger(value) || value === false || logLevels.some((level) => level === value),
+      {
+        error: `must be a logger, one of ${logLevels.join(', ')}, or false`,
+      },
+    )
     .default('warn'),
   heartbeatMs: milliseconds(1, 60_000).optional(),
   electionTimeoutMs: milliseconds(2, hourMs).default(600),

@@ -4,7 +4,7 @@ import stringWidth from 'string-width'
 
 const ASCII = /^[ -~]*$/
 /**
- * Only this many UTF-16 units of a text are split into characters, which takes quadratic time on Node 20. A longer text
+ * Only this many UTF-16 units of a text are split into characters, which is slow. A longer text
  * does not fit on a line anyway.
  */
 const MEASURED_LENGTH_MAX = 1_024

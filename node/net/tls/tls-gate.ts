@@ -73,8 +73,7 @@ export class TlsGate {
   get #context(): SecureContextOptions {
     const { current, authorities } = this.#options.certificates
     if (authorities === undefined || !this.#options.hasCertificateLogin) return current
-    // Without tickets no session is resumed. A resumed session has no chain to check, and on Node 20.19 it counts as
-    // `authorized` even if it never had a certificate.
+    // Without tickets no session is resumed. A resumed session has no chain to check.
     return { ...current, ca: authorities.pem, secureOptions: constants.SSL_OP_NO_TICKET }
   }
 

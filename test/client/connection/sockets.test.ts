@@ -44,7 +44,7 @@ const adapters: [string, OpenClientSocket, () => void][] = [
     'the browser',
     openBrowserSocket,
     () => {
-      // Node 20 has no WebSocket of its own. The one of the ws package has a browser's interface too.
+      // The WebSocket of the ws package has a browser's interface too.
       Object.assign(globalThis, { WebSocket })
     },
   ],
