@@ -27,7 +27,7 @@ try {
   // Under Wine, Node cannot write to a Unix pipe.
   const log = path.join(folder, 'output')
   const output = openSync(log, 'a')
-  const args = [NODE, 'scripts/check-platform.js', ...process.argv.slice(2)]
+  const args = [copyOfNode(), 'scripts/check-platform.js', ...process.argv.slice(2)]
   const { status, error } = wine('wine', args, { cwd: project, stdio: ['ignore', output, output] })
   closeSync(output)
   console.log(`${readFileSync(log, 'utf8')}${error?.message ?? ''}`)
@@ -66,4 +66,15 @@ async function prepareWindows() {
   const options = { cwd: folder }
   await succeed('x86_64-w64-mingw32-as', ['/dev/null', '-o', 'empty.o'], options)
   await succeed('x86_64-w64-mingw32-ld', ['--shared', '-e', '0', 'empty.o', 'exports.def', '-o', target], options)
+}
+
+/**
+ * Wine 8 has `VirtualAlloc2`, but not its placeholders, so V8 would abort at its start. In this copy V8 looks for that
+ * function under a wrong name, and then reserves memory as on an older Windows.
+ */
+function copyOfNode() {
+  const [program, copy] = [readFileSync(NODE), path.join(folder, 'node.exe')]
+  program.write('VirtualAlloc_', program.indexOf('VirtualAlloc2'))
+  writeFileSync(copy, program)
+  return copy
 }

@@ -13,7 +13,6 @@ import { openPort } from '../net/listen.ts'
 import { HEADER_MISSING, type ProxyConfig, proxyGate } from '../net/proxy/proxy-gate.ts'
 import type { Certificates } from '../net/tls/certificates.ts'
 import { TlsGate, tcpSocketOf } from '../net/tls/tls-gate.ts'
-import { servePlainly } from './ignored-upgrade.ts'
 import { refuseHttp } from './tls-required.ts'
 
 /** Node requires the timeout for a whole request to be at least as long as the timeout for the headers. */
@@ -54,6 +53,8 @@ export class HttpPort {
       headersTimeout: headersTimeoutMs,
       requestTimeout: Math.max(REQUEST_MS, headersTimeoutMs),
       connectionsCheckingInterval: 1_000,
+      // Any other offer is ignored (RFC 9110 §7.8), such as `h2c`, which Java's HttpClient sends with its first request.
+      shouldUpgradeCallback: (request) => this.#upgradeHandlerOf(request) !== undefined,
     })
     // Take over the server's built-in connection listener, which parses HTTP, so that a TLS handshake can come first.
     const [readHttp] = this.#server.listeners('connection') as [(socket: Duplex) => void]
@@ -81,7 +82,10 @@ export class HttpPort {
       socket.once('close', () => this.#sockets.delete(socket))
       accept(socket)
     })
-    this.#server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
+    this.#server.on('upgrade', (request, socket, head) => {
+      socket.on('error', () => {})
+      this.#upgradeHandlerOf(request)!(request, socket, head)
+    })
   }
 
   onRequest(handler: RequestListener): void {
@@ -133,12 +137,9 @@ export class HttpPort {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  #upgradeHandlerOf(request: IncomingMessage): UpgradeHandler | undefined {
     const path = parseTarget(request.url)?.pathname ?? ''
     const isAdmitted = path === PEER_PATH || !this.#headerless.has(tcpSocketOf(request.socket))
-    const handler = this.#upgrades.get(path)
-    if (handler === undefined || !isAdmitted) return servePlainly(this.#serve, request, socket, head)
-    socket.on('error', () => {})
-    handler(request, socket, head)
+    return isAdmitted ? this.#upgrades.get(path) : undefined
   }
 }

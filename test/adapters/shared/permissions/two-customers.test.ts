@@ -69,7 +69,8 @@ it.each(rows)('$protocol: $call', async ({ protocol, call, requirements }) => {
   expect(await stateOf(root, names)).toBe(before)
   const isForOperators = requirements.some(({ permissions }) => !permissions.some(isPatternPermission))
   const createsForAws = call === 'CreateQueue' || call === 'CreateTopic'
-  expect(await errorOf(ann, names), 'as the owner').toMatch(
-    isForOperators ? REFUSAL : createsForAws ? 'The name of' : 'allowed',
-  )
+  const byOwner = await errorOf(ann, names)
+  // An exchange could route dead letters, with their keys and priorities, to a shared queue.
+  if (call === 'queue.declare with a dead-letter exchange') expect(byOwner).toMatch('only to a queue that is its own')
+  else expect(byOwner, 'as the owner').toMatch(isForOperators ? REFUSAL : createsForAws ? 'The name of' : 'allowed')
 })
