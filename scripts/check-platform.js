@@ -179,7 +179,7 @@ async function checkEmbedded() {
   rmSync(dataDir, { recursive: true })
 }
 
-/** Windows has no O_DSYNC, so a node must call `fdatasync`. Here that call fails, as on a broken disk. */
+/** On Windows a node must call `fdatasync`. Here that call fails, as on a broken disk. */
 async function checkSync() {
   const preload = path.join(folder, 'failing-sync.cjs')
   writeFileSync(preload, "require('node:fs').fdatasync = (_, done) => done(new Error('the sync has failed'))")

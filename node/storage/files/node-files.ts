@@ -3,7 +3,7 @@
  *
  * Descriptors are opened with O_DSYNC: a write returns when its data are on the disk, with all metadata that is needed
  * to find them again. So one trip through the thread pool replaces the two of write and fdatasync
- * (docs/internals/adr/0001 has the measurements). Windows has no O_DSYNC, so there a sync follows each write.
+ * (docs/internals/adr/0001 has the measurements). On Windows a sync follows each write instead.
  */
 import { close, constants, fdatasync, fstat, fsync, open, read, writev } from 'node:fs'
 import { mkdir, readdir, rename, rm, statfs } from 'node:fs/promises'
@@ -12,7 +12,9 @@ import type { File, Files } from './files.ts'
 import { freeBytes, type StatFileSystem } from './volume-space.ts'
 import { windowsFiles } from './windows-files.ts'
 
-const { O_RDWR, O_DSYNC, O_CREAT, O_EXCL } = constants
+const { O_RDWR, O_CREAT, O_EXCL } = constants
+/** On Windows the flag only asks for write-through, which a drive may ignore. */
+const O_DSYNC = process.platform === 'win32' ? undefined : constants.O_DSYNC
 
 function openFlags(create: boolean): number {
   return O_RDWR | (O_DSYNC ?? 0) | (create ? O_CREAT | O_EXCL : 0)
