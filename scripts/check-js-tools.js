@@ -10,9 +10,9 @@ import { readBlocks, Terminal } from './manual.js'
 import { expect, root, runCleanly, succeed } from './run.js'
 
 /** The versions are fixed, so that a check only fails because of a change in this repository. */
-const PROGRAMS = { bun: '1.5.0', deno: '2.9.6', pnpm: '12.31.0' }
+const PROGRAMS = { bun: '1.5.0', deno: '2.9.10', pnpm: '12.31.0' }
 const NEXT = { next: '16.5.3', react: '19.3.1', 'react-dom': '19.3.1' }
-const TRACER = { '@vercel/nft': '1.11.23' }
+const TRACER = { '@vercel/nft': '1.11.36' }
 const MANUAL = 'docs/reference/javascript-tools.md'
 const fixtures = path.join(root, 'test/packaging')
 const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1', NEXT_TELEMETRY_DISABLED: '1' }
