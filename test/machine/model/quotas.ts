@@ -4,6 +4,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
+import { excessOfCluster } from './cluster-limits.ts'
 import { isCustomer, nameOf } from './principals.ts'
 import {
   ANY_TEXT,
@@ -91,10 +92,13 @@ export class MessageJudge {
       ]
       if (store.unreserved?.includes('maxKeys')) {
         const inAll = this.#plan('cluster', keys)
-        if ((keys > 0 && exceedsStoreKeys(this.#model, inAll)) || this.#exceeds(store.creator, 'keys', keys))
-          return exceeded
+        const isFull = exceedsStoreKeys(this.#model, inAll) || excessOfCluster(this.#model, 'storeKeys', inAll)
+        if ((keys > 0 && isFull) || this.#exceeds(store.creator, 'keys', keys)) return exceeded
       }
-      if (store.unreserved?.includes('maxBytes') && this.#exceeds(store.creator, 'storeBytes', growth)) return exceeded
+      if (store.unreserved?.includes('maxBytes')) {
+        const isFull = excessOfCluster(this.#model, 'storeBytes', this.#plan('bytes of the cluster', growth))
+        if ((growth > 0 && isFull) || this.#exceeds(store.creator, 'storeBytes', growth)) return exceeded
+      }
       if (!isStore(store)) continue
       // A message that is not stored yet is an earlier one of this transaction.
       const { quotaOwner } = (replaced && store.partitions[0]!.messages[replaced.offset]) ?? { quotaOwner: this.#user }
