@@ -15,7 +15,7 @@ import { SegmentReader } from '../../node/streams/segment-reader.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
-import { entryOf } from '../machine/support/frames.ts'
+import { entryOf, WALL_AHEAD_MS } from '../machine/support/frames.ts'
 import { World } from '../machine/support/world.ts'
 import { silentHandler, turn } from './fake-client.ts'
 
@@ -60,7 +60,7 @@ export class GatewayAndMachine {
           router: this.router,
           membership: undefined,
           barrier: () => Promise.resolve(world.entries.length),
-          wallNow: () => 0,
+          wallNow: () => world.timeMs + WALL_AHEAD_MS,
           registered: true,
           isAlone: true,
         },
