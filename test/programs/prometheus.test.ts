@@ -34,12 +34,13 @@ async function startPrometheus(hosts: readonly string[]): Promise<string> {
   return `http://127.0.0.1:${port}`
 }
 
-/** Publishes, handles and fails some messages. */
+/** Publishes, handles and fails some messages and requests. */
 async function work(client: Client): Promise<void> {
   const jobs = client.queue('jobs')
   await Promise.all(['done', 'failed', 'rejected', 'waits'].map((body) => jobs.send(body)))
   await client.stream('recent').append('event', 1)
   await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
+  await Promise.allSettled([client.request('price', 1), client.request('price', 0), client.request('other.200', 1)])
   for (const message of await jobs.receive({ max: 3 })) {
     if (message.body === 'rejected') await message.reject()
     else if (message.body === 'failed') await message.nack()
@@ -52,6 +53,10 @@ it('every query of the dashboard has a result while a cluster is busy', async ()
   const prometheus = await startPrometheus(mesh.urls.map((url) => new URL(url).host))
   await client.queue('jobs').declare({ maxAttempts: 2 })
   await client.stream('recent').declare({ retention: { count: 10 } })
+  await client.respond('price', ({ body }) => body || Promise.reject(new Error('no price')))
+  await client.request('price', 1)
+  // The last of these patterns gets no label of its own.
+  for (let i = 0; i <= 200; i++) await client.respond(`other.${i}`, () => 1).then(() => client.request(`other.${i}`, 1))
   const hasAnswer = async (expr: string) => {
     const query = Object.entries(variables).reduce((text, [name, value]) => text.replaceAll(name, value), expr)
     const response = await fetch(`${prometheus}/api/v1/query?${new URLSearchParams({ query })}`)

@@ -17,7 +17,13 @@ function stream(given?: World, version?: number) {
     client.sequence += frame.topics.length
     return pipelineResultOf(world.apply(frame))!.results[0]
   }
-  return { ...made, run }
+  /** Redis trims only a stream that it uses. */
+  const use = () =>
+    run(
+      { type: 'createGroup', name, group: 'g', creates: true },
+      { type: 'take', name, group: 'g', consumer: 'ann', max: 1, holds: false },
+    )
+  return { ...made, run, use }
 }
 
 it.for([
@@ -32,7 +38,8 @@ it.for([
 })
 
 it('The length leaves out the markers of more transactions than a partition remembers, also after a restart', () => {
-  const { world, transactional, run } = stream(new World())
+  const { world, transactional, run, use } = stream(new World())
+  use()
   const producer = transactional()
   for (let i = 0; i < 4200; i++) {
     producer.send(1)
@@ -58,7 +65,8 @@ it.for([
 })
 
 it('A trim among forgotten markers keeps at least its length, and the surplus does not grow', () => {
-  const { world, send, transactional, run } = stream(new World())
+  const { world, send, transactional, run, use } = stream(new World())
+  use()
   for (let i = 0; i < 20; i++) send(1000)
   const producer = transactional()
   for (let round = 0; round < 3; round++) {
