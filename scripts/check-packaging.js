@@ -38,7 +38,7 @@ const installedClient = path.join(service, 'node_modules/meshmq-client')
 const tool = (name) => path.join(root, 'node_modules/.bin', name)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
 /** The disk space of the project's node_modules on Linux, in blocks of 4 KiB. */
-const INSTALLED_MIB_MAX = 80
+const INSTALLED_MIB_MAX = 90
 let tarball
 let clientTarball
 

@@ -49,11 +49,11 @@ export async function openSdk({ server, address, name, defer }: Scope) {
       return stream
     },
     /** A store with the keys 0, 1 and so on. */
-    async newStore(keys: number) {
+    async newStore(keys: number, value = TEXT) {
       const store = client.store<string>(name)
       await store.declare({ maxKeys: 200_000, maxBytes: 2 ** 29 })
       defer(() => store.drop())
-      await fill(keys, (i) => store.set(`${i}`, TEXT))
+      await fill(keys, (i) => store.set(`${i}`, value))
       return store
     },
     /** Ends the readers of a row. It must be made after what they read. */
@@ -457,8 +457,10 @@ const stores: Feature[] = [
     'store.get',
     KEYS,
     on(async ({ newStore, size }) => {
-      const store = await newStore(size)
-      return calls(100, async (i) => equal((await store.get(`${scattered(i, size)}`))?.value, TEXT))
+      // The larger store must not fit into the node's cache of log entries.
+      const text = textOf(1)
+      const store = await newStore(size, text)
+      return calls(100, async (i) => equal((await store.get(`${scattered(i, size)}`))?.value, text))
     }),
   ],
   [
