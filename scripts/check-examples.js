@@ -31,7 +31,9 @@ try {
 async function runExample(file) {
   const options = { timeoutMs: SECONDS_MAX * 1000 }
   const program = path.join(compiled, file.replace(/\.ts$/, '.js'))
-  const { code, stdout, stderr } = await run(process.execPath, ['--enable-source-maps', program], options)
+  // KafkaJS 2.2 sets a timer for a negative time.
+  const flags = ['--enable-source-maps', ...(file === 'kafka.ts' ? ['--disable-warning=TimeoutNegativeWarning'] : [])]
+  const { code, stdout, stderr } = await run(process.execPath, [...flags, program], options)
   const output = `${stdout}${stderr}`
   expect(code !== null, `still running after ${SECONDS_MAX} s\n${output}`)
   expect(code === 0, `exit code ${code}\n${output}`)

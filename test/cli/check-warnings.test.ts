@@ -33,7 +33,7 @@ it('`check health` reports them also while there is no leader', async () => {
 
 it('`check health` names the nodes that do not know the issuer of a trust rule', async () => {
   const { issuers } = await IdentityProvider.start()
-  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root'], issuers }, 2))
+  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['root'], issuers }, 3))
   await mesh.stopNode('n2')
   await mesh.startNode('n2', { issuers: {} })
   await mesh.ready()

@@ -1,5 +1,6 @@
 /** `meshmq start`: runs one node in this process, from reading its options (start-options.ts) to its graceful stop. */
 
+import { setImmediate } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
@@ -106,6 +107,8 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   )
   const { heapLimitBytes } = await import('../../memory/process-heap.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
+  // Loading the code does not turn the event loop, which delivers signals between two immediates.
+  await setImmediate().then(() => setImmediate())
   // A stop signal has arrived before the node was started, so there is nothing to close.
   if (request.isMade) return
   // This only stops its growth, so it must precede the loading of the checkpoint.
@@ -115,7 +118,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
       { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
       { adapters, outlivesRemoval: true },
     )
-    // Pretenuring suits the objects of a checkpoint or a backlog, so only a running node with a Redis port does without.
+    // Pretenuring suits the objects of a checkpoint or a backlog. It is turned off only now, and only for Redis's pipelines.
     if ((nodeOptions as { redis?: unknown }).redis) disablePretenuring()
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)

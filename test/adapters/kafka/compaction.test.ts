@@ -188,6 +188,8 @@ it('Statistics count the keys with a value, and a topic without one is empty', a
   ]
   await write('abacC')
   expect(await counts()).toEqual([2, 2, 2])
+  // AMQP deletes only what it has used.
+  await channel.assertQueue(topic, { arguments: { 'x-queue-type': 'stream' } })
   await expect((await openChannel()).deleteQueue(topic, { ifEmpty: true })).rejects.toThrow('not empty')
   await write('AB')
   expect(await counts()).toEqual([0, 0, 0])
