@@ -53,19 +53,20 @@ export class RandomBucket {
   check(): string[] {
     const { bucket, timeMs } = this.#machine
     if (bucket.current === undefined) return []
-    if (bucket.current.isReleasing) return ['a released object']
-    const [{ claim, deletions, deleteAfterMs, faultyKeys, path }, offloaded, seen] = [
+    const [{ claim, deletions, deleteAfterMs, faultyKeys, isReleasing, path }, offloaded, seen] = [
       bucket.current,
       bucket.offloaded(),
       [] as string[],
     ]
     for (const [key, { name, neededMs }] of this.#live) {
-      if (bucket.segment(name)?.object?.key === key) continue
+      // Objects reach the list in steps, and the next entry may already delete those that have.
+      if (bucket.segment(name)?.object?.key === key || (isReleasing && !deletions.has(key))) continue
       if (key.startsWith(path)) expect(deletions.get(key)?.dueMs).toBeGreaterThanOrEqual(neededMs)
       seen.push(bucket.segment(name) ? 'a replaced object' : 'a removed object')
       this.#live.delete(key)
     }
     for (const key of deletions.keys()) this.#condemned.add(key)
+    if (isReleasing) return ['a released object']
     expect([...deletions.keys()].filter((key) => !key.startsWith(path))).toEqual([])
     if (claim !== undefined) seen.push('a claim')
     if (this.#condemned.size > deletions.size) seen.push('a deleted object')
