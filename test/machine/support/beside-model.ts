@@ -129,17 +129,20 @@ function write(log: Log, upgrades: Upgrades, after: Observer): Applied {
     for (let dueMs = nextDueMs(); dueMs < untilMs; dueMs = nextDueMs()) applyAt(dueMs, [])
     applyAt(untilMs, nextFrames)
   }
+  const steps = typeof upgrades === 'number' ? [{ at: upgrades, version: MACHINE_VERSION }] : upgrades
   const upgrade = () => {
-    for (const { at, version } of typeof upgrades === 'number'
-      ? [{ at: upgrades, version: MACHINE_VERSION }]
-      : upgrades) {
+    for (const { at, version } of steps) {
       if (at !== entries.length + 1) continue
       machine.raise(version)
       model.raise(version)
     }
   }
   const nextDueMs = () => {
-    if (model.machineVersion < 4) return Number.POSITIVE_INFINITY
+    // Time does not pass with the upgrade, since the model does not know the order of timers that are overdue together.
+    if (model.machineVersion < 4)
+      return steps.some(({ at }) => at === entries.length + 1) && entries.length > 0
+        ? model.timeMs
+        : Number.POSITIVE_INFINITY
     const scheduledMs = (model.scheduledMs() ?? Number.POSITIVE_INFINITY) - clockAheadMs
     // A timer may run before anything is due, and its queue would come first later if it had not.
     const timerMs = Math.max(model.timeMs, machine.nextTimerMs() ?? Number.POSITIVE_INFINITY)
