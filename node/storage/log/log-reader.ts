@@ -22,7 +22,7 @@ const READS_MAX = 2
  * This many reads of parts count as one read. They are short, and starting them together halves their CPU time, most of
  * which goes into waking threads.
  */
-const PARTS_PER_READ = 4
+const PARTS_PER_READ = 8
 /** A gap of up to this many bytes between two wanted records is read too: that costs less than a second read. */
 const GAP_BYTES_MAX = 64 * 1024
 /** Size of one disk read, unless a single record is larger. */
