@@ -18,7 +18,7 @@ const projects: Record<Project, object> = {
   processes: shared,
   isolated: {},
   // `vi.mock` needs the module runner.
-  mocking: { experimental: { fsModuleCache: true }, setupFiles: ['scripts/lua/generate.js', 'test/support/setup.ts'] },
+  mocking: { experimental: {}, fsModuleCache: true, setupFiles: ['scripts/lua/generate.js', 'test/support/setup.ts'] },
 }
 
 const common = {
