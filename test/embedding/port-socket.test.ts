@@ -19,8 +19,9 @@ it("collects the young generation of the node's thread once for each 8 MiB from 
   const [host, socket] = [new FramePort(hosts, () => {}), new PortSocket(nodes)]
   try {
     for (let i = 0; i < 16; i++) host.send(new Uint8Array(MIB))
-    const { NODE_PERFORMANCE_GC_MINOR: minor } = constants
-    await eventually(() => expect(kinds).toEqual([minor, minor]))
+    await eventually(() => expect(kinds).toHaveLength(2))
+    // V8 turns one into a full collection if that is due anyway.
+    expect(kinds).toContain(constants.NODE_PERFORMANCE_GC_MINOR)
   } finally {
     observer.disconnect()
     host.close()
