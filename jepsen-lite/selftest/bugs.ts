@@ -373,12 +373,12 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/gateway/delivery-pump.js',
-        find: 'isTooLarge = delivery.message.length',
+        find: 'bytes += delivery.message.length',
         // One page is replaced by an earlier one of the same body, so the length stays and the body can be decoded.
         replace:
           'if (delivery.message.length > 262144)\n' +
           '                delivery.message = new Uint8Array(delivery.message).copyWithin(131072, 65536, 69632);\n' +
-          '            isTooLarge = delivery.message.length',
+          '            bytes += delivery.message.length',
       },
     ],
     finder: { workload: 'queue', nemesis: 'none', seconds: 5, seed: 1, sizes: 'mixed' },
