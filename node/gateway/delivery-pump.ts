@@ -4,13 +4,14 @@
  * memory.
  *
  * Deliveries of one consumer keep their order, even when some bodies are read from the log and others are in memory.
- * Consumers do not block each other: they are served round robin, one frame each, and a consumer is skipped while its
- * next body is read from disk.
+ * So do those of the client's subscriptions on one queue, which share their handlers. Other consumers do not block each
+ * other: they are served round robin, one frame each, and a consumer is skipped while its next body is read from disk.
  *
  * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
 
 import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
+import { Deque } from '../../wire/collections/deque.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
@@ -39,6 +40,8 @@ export interface PumpOptions {
 
 /** The unsent deliveries of one consumer. The outbox is deleted when it becomes empty. */
 interface Outbox {
+  readonly consumer: number
+  readonly lane: Lane
   readonly effects: Deliver[]
   /** How many deliveries of `effects[0]` were sent already. One effect may take several frames. */
   sent: number
@@ -49,6 +52,14 @@ interface Outbox {
    * delivery and all earlier deliveries have been sent.
    */
   readonly removed: RemovedNotice[]
+}
+
+/** The order in which one consumer, or the subscriptions on one queue, get their effects. */
+interface Lane {
+  /** The consumer, or the queue's name. */
+  readonly key: number | string
+  /** The outbox of each unsent effect. */
+  readonly turns: Deque<Outbox>
 }
 
 function isUnsent({ effects: [first], sent }: Outbox, delivery: number): boolean {
@@ -74,7 +85,8 @@ export class DeliveryPump {
   readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
-  /** The consumers that can be sent their next frame, in round-robin order. The others wait for a log read. */
+  readonly #lanes = new Map<Lane['key'], Lane>()
+  /** The consumers that can be sent their next frame, in round-robin order. The others wait for a log read or their turn. */
   #ready: Outbox[] = []
   /** The indexes of log entries that held errors of dead letters, and that no node has any more. */
   readonly #lostErrors = new Set<number>()
@@ -94,13 +106,10 @@ export class DeliveryPump {
   }
 
   push(effect: Deliver): void {
-    const known = this.#outboxes.get(effect.consumer)
-    if (known !== undefined) {
-      known.effects.push(effect)
-      return
-    }
-    const outbox: Outbox = { effects: [effect], sent: 0, errors: new Map(), removed: [] }
-    this.#outboxes.set(effect.consumer, outbox)
+    const outbox = this.#outboxes.get(effect.consumer) ?? this.#addOutbox(effect)
+    outbox.effects.push(effect)
+    outbox.lane.turns.push(outbox)
+    if (outbox.lane.turns.size > 1) return
     this.#ready.push(outbox)
     this.#pump()
   }
@@ -118,13 +127,37 @@ export class DeliveryPump {
     const outbox = this.#outboxes.get(consumer)
     if (outbox === undefined) return
     this.#outboxes.delete(consumer)
+    const { turns } = outbox.lane
+    const hadTurn = turns.first === outbox
+    turns.retain((each) => each !== outbox)
+    if (!hadTurn) return
     this.#ready = this.#ready.filter((each) => each !== outbox)
+    this.#passTurn(outbox)
+    this.#pump()
   }
 
   /** Drops all unsent deliveries. Called after a checkpoint is installed, when all in-flight ones are pushed again. */
   clear(): void {
     this.#outboxes.clear()
+    this.#lanes.clear()
     this.#ready = []
+  }
+
+  #addOutbox({ consumer, sharedQueue }: Deliver): Outbox {
+    const key = sharedQueue ?? consumer
+    const lane = this.#lanes.get(key) ?? { key, turns: new Deque() }
+    const outbox: Outbox = { consumer, lane, effects: [], sent: 0, errors: new Map(), removed: [] }
+    this.#lanes.set(key, lane)
+    this.#outboxes.set(consumer, outbox)
+    return outbox
+  }
+
+  /** Schedules the next frame of the outbox's lane, and deletes what has become empty. */
+  #passTurn({ consumer, lane, effects }: Outbox): void {
+    if (effects.length === 0) this.#outboxes.delete(consumer)
+    const next = lane.turns.first
+    if (next === undefined) this.#lanes.delete(lane.key)
+    else this.#ready.push(next)
   }
 
   #pump(): void {
@@ -132,10 +165,7 @@ export class DeliveryPump {
     while (this.#socket.open && this.#socket.bufferedBytes <= sendBudget.limit(bufferBytesMax)) {
       const outbox = this.#ready.shift()
       if (outbox === undefined) return
-      const { consumer } = outbox.effects[0]!
-      if (!this.#sendSome(outbox, outbox.effects[0]!)) continue
-      if (outbox.effects.length > 0) this.#ready.push(outbox)
-      else this.#outboxes.delete(consumer)
+      if (this.#sendSome(outbox, outbox.effects[0]!)) this.#passTurn(outbox)
     }
   }
 
@@ -206,8 +236,7 @@ export class DeliveryPump {
       if (this.#outboxes.get(effect.consumer) !== outbox) return
       // If the log no longer has the body, the delivery was settled or expired while this client did not read. Skip it.
       if (!isHeld && index === body) this.#passed(outbox, outbox.sent + 1)
-      if (outbox.effects.length > 0) this.#ready.push(outbox)
-      else this.#outboxes.delete(effect.consumer)
+      this.#passTurn(outbox)
       this.#pump()
     })
   }
@@ -232,6 +261,7 @@ export class DeliveryPump {
     const { indexes } = outbox.effects[0]!
     if (row >= indexes.length) {
       outbox.effects.shift()
+      outbox.lane.turns.shift()
       outbox.sent = 0
     }
     if (outbox.removed.length > 0) for (const notice of outbox.removed.splice(0)) this.removed(notice)

@@ -194,6 +194,36 @@ describe('the delivery pump', () => {
     expect(consumersOf(socket)).toEqual([6, 6, 5, 5])
   })
 
+  it('keeps the order among the subscriptions on one queue, also if some messages come from the disk', async () => {
+    const socket = new SlowSocket()
+    const { pump, reads } = pumpOf(socket, [11, 21], 2)
+    pump.push({ ...deliver(1, 1, 5), sharedQueue: 'a' })
+    pump.push({ ...deliver(11, 1, 6), sharedQueue: 'a' })
+    pump.push({ ...deliver(21, 11, 5), sharedQueue: 'a' })
+    pump.push({ ...deliver(11, 1, 7), sharedQueue: 'b' })
+    expect(consumersOf(socket)).toEqual([7])
+    reads[0]!.resolve()
+    await Promise.resolve().then(() => {})
+    socket.read()
+    expect(consumersOf(socket)).toEqual([7, 5, 6, 5])
+  })
+
+  it.each([
+    [5, [6, 7]],
+    [6, [5, 7, 5]],
+  ])('goes on with the other subscriptions on a queue when the consumer %i ends', async (ended, rest) => {
+    const socket = new SlowSocket()
+    const { pump, reads } = pumpOf(socket, [11], 2)
+    for (const effect of [deliver(1, 1, 5), deliver(11, 1, 6), deliver(11, 1, 7), deliver(11, 11, 5)])
+      pump.push({ ...effect, sharedQueue: 'a' })
+    expect(consumersOf(socket)).toEqual([])
+    pump.cancel(ended)
+    reads[0]!.resolve()
+    await Promise.resolve().then(() => {})
+    socket.read()
+    expect(consumersOf(socket)).toEqual(rest)
+  })
+
   it('serves consumers round robin, a frame each, while the client reads slowly', () => {
     const socket = new SlowSocket()
     const { pump } = pumpOf(socket, [1, 11, 21], 200)

@@ -155,6 +155,18 @@ describe('competing consumers', () => {
     for (const share of shares.values()) expect(share.length).toBeGreaterThanOrEqual(50)
   })
 
+  it('of one client get the messages of several publishers in the order of the queue', async () => {
+    const [topic, other, queue] = [fresh('work'), fresh('other'), fresh('queue')]
+    const [consumer, one, two] = [await mesh.client('n2'), await mesh.client('n1'), await mesh.client('n3')]
+    const got: unknown[] = []
+    const options = { queue, concurrency: 1, prefetch: 10 }
+    await consumer.subscribe(topic, ({ body }) => void got.push(body), options)
+    await consumer.subscribe(other, () => {}, options)
+    for (let i = 0; i < 4; i++) await publishAll(i % 2 === 0 ? one : two, topic, 25 * i, 25 * i + 24)
+    await eventually(() => got.length === 100)
+    expect(got).toEqual(Array.from({ length: 100 }, (_, i) => i))
+  })
+
   it('hold no more messages than their prefetch, and the others wait in the queue', async () => {
     const topic = fresh('work')
     const queue = fresh('queue')

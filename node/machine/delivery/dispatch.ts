@@ -28,7 +28,15 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import type { Attachment, Effect } from '../state/effect.ts'
-import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
+import {
+  type Channel,
+  type Consumer,
+  currentAttachment,
+  type Queue,
+  type Session,
+  type State,
+  settingOf,
+} from '../state/state.ts'
 import { detach, hasUnorderedReceives, receivedRows } from './detached.ts'
 import { idleListKeptMs } from './transient.ts'
 
@@ -292,6 +300,12 @@ export function emptyBatch(consumer: Consumer, firstDelivery: number): Batch {
   }
 }
 
+interface Batches {
+  readonly all: Batch[]
+  /** The batch that may still grow, for each consumer. The subscriptions of a session have one together. */
+  readonly latest: Map<Consumer | Session, Batch>
+}
+
 interface Counts {
   delivered: number
   redelivered: number
@@ -302,7 +316,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   const { state } = context
   if (!isDispatchable(state, queue)) return 0
   const { backlog } = queue
-  const batches = new Map<Consumer, Batch>()
+  const batches: Batches = { all: [], latest: new Map() }
   const counts = { delivered: 0, redelivered: 0 }
   let used = 0
   while (used < budget && backlog.possiblePoison > 0 && !hasExpired(state, queue)) {
@@ -354,11 +368,12 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     else if (isInTurn) advanceRing(consumer)
   }
   count(state, queue, counts)
-  queue.jobIds?.trackDeliveries(batches.values())
-  if (queue.flowJobs !== undefined) trackDeliveries(state, queue, batches.values())
+  // The order of the running jobs is state, and is by consumer.
+  queue.jobIds?.trackDeliveries([...Map.groupBy(batches.all, ({ consumer }) => consumer).values()].flat())
+  if (queue.flowJobs !== undefined) trackDeliveries(state, queue, batches.all)
   if (mayExpire) watchExpiry(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
-  for (const made of batches.values()) {
+  for (const made of batches.all) {
     made.consumer.session.open += made.indexes.length
     context.effects.push(deliverEffect(currentAttachment(made.consumer.session)!, made))
     if (made.consumer.wait !== undefined) serve(context, made.consumer, made.indexes.length)
@@ -407,13 +422,19 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   }
 }
 
-/** Returns undefined if the consumer's session is no longer attached. */
-function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
-  const known = batches.get(consumer)
-  if (known !== undefined) return known
+/**
+ * Returns undefined if the consumer's session is no longer attached. A client passes the messages of all its
+ * subscriptions on a queue to the same handlers. So a subscription's batch ends when another one of the session gets a
+ * message, and the batches are in the order of the queue.
+ */
+function batchFor(state: State, consumer: Consumer, batches: Batches): Batch | undefined {
+  const recipient = consumer.reportsStarts ? consumer.session : consumer
+  const known = batches.latest.get(recipient)
+  if (known?.consumer === consumer) return known
   if (currentAttachment(consumer.session) === undefined) return undefined
   const batch = emptyBatch(consumer, consumer.nextDelivery)
-  batches.set(consumer, batch)
+  batches.all.push(batch)
+  batches.latest.set(recipient, batch)
   state.timers.setNoLater(consumer.visibility, state.timeMs + consumer.visibilityTimeoutMs)
   return batch
 }
@@ -487,5 +508,6 @@ export function deliverEffect(to: Attachment, batch: Batch): Deliver {
     ...(neverFailed && { neverFailed }),
     ...(locations && { locations }),
     ...(fence && { fence }),
+    ...(consumer.reportsStarts && { sharedQueue: consumer.queue.name }),
   }
 }

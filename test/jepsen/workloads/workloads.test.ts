@@ -68,9 +68,7 @@ it.each(workloads.filter(({ hasMixedSizes }) => hasMixedSizes))(
   async (workload) => {
     const mesh = closeAfterTest(await LoopbackMesh.start({ ...workload.nodeOptions }, 1))
     let drawn = 0
-    // Many requests reach no responder.
-    const large = workload.name === 'request-reply' ? 18 : 6
-    const drawShape = () => ({ padding: drawn < large ? 2 ** 20 : 100, form: FORMS[drawn++ % FORMS.length]! })
+    const drawShape = () => ({ padding: drawn < 18 ? 2 ** 20 : 100, form: FORMS[drawn++ % FORMS.length]! })
     const history = await run(workload, mesh, drawShape)
     const { valid, anomalies } = workload.check(history, { concurrency: CONCURRENCY, nodes: 1 })
     expect({ valid, anomalies }).toEqual({ valid: true, anomalies: [] })

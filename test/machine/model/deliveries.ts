@@ -82,14 +82,21 @@ function acceptOfQueue(
       return { consumer, credit, held: held.length, got: [] }
     })
   const got = new Map<ModelMessage, OpenState>()
+  // What must arrive in order: the messages of one consumer, or of all subscriptions of one session.
+  const sequences = new Map<object, ModelMessage[]>()
   for (const effect of deliveries) {
     const recipient = recipients.find(({ consumer }) => consumer.id === effect.consumer)
-    if (recipient === undefined || recipient.got.length > 0) {
+    if (recipient === undefined || (recipient.got.length > 0 && !recipient.consumer.reportsStarts)) {
       problems.push(`consumer ${effect.consumer} is detached, or was served twice`)
       continue
     }
-    recipient.got = take(model, effect, recipient.consumer, ready, got, problems)
-    if (recipient.got.length === 0 || recipient.got.length > recipient.credit) {
+    const { consumer } = recipient
+    const taken = take(model, effect, consumer, ready, got, problems)
+    const key = consumer.reportsStarts ? consumer.session : consumer
+    sequences.set(key, [...(sequences.get(key) ?? []), ...taken])
+    recipient.got = [...recipient.got, ...taken]
+    if (effect.sharedQueue !== (consumer.reportsStarts ? queue.name : undefined)) problems.push('wrong sharedQueue')
+    if (taken.length === 0 || recipient.got.length > recipient.credit) {
       problems.push(`got ${recipient.got.length} of ${recipient.credit}`)
     }
   }
@@ -99,19 +106,19 @@ function acceptOfQueue(
   for (const group of new Set(showsOrder ? [...got.keys()].map(groupOf) : [])) {
     followTies(model, queue, [...got.keys()], (each) => groupOf(each) === group)
   }
-  // Each consumer's own deliveries always show their order.
-  for (const recipient of showsOrder ? [] : recipients) {
-    for (const group of new Set(recipient.got.map(groupOf))) {
+  // Each sequence always shows its own order.
+  for (const sequence of showsOrder ? [] : sequences.values()) {
+    for (const group of new Set(sequence.map(groupOf))) {
       followTies(
         model,
         queue,
-        recipient.got.filter((each) => groupOf(each) === group),
+        sequence.filter((each) => groupOf(each) === group),
       )
     }
   }
   const order = deliverInOrder(model, queue, got, recipients, problems)
-  for (const recipient of recipients) {
-    const places = recipient.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
+  for (const sequence of sequences.values()) {
+    const places = sequence.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
     if (places.some((place, i) => place < (places[i - 1] ?? 0))) problems.push('a consumer gets messages out of order')
   }
   const able = recipientsOf(model, queue, deliveries, recipients, problems)
