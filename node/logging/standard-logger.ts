@@ -63,7 +63,7 @@ export function textLogger(level: LogLevel, write: (line: string) => void, bound
 
 function formatFields(fields: LogFields): string {
   let text = ''
-  for (const [key, value] of Object.entries(fields)) text += ` ${key}=${formatValue(value)}`
+  for (const [key, value] of Object.entries(fields)) if (value !== undefined) text += ` ${key}=${formatValue(value)}`
   return text
 }
 

@@ -17,6 +17,12 @@ describe('the text logger', () => {
     )
   })
 
+  it('leaves out a field without a value, as JSON does', () => {
+    const { written, logger } = lines('info')
+    logger.info('role', { leader: undefined, term: 0 })
+    expect(written[0]).toMatch(/ role term=0\n$/)
+  })
+
   it('leaves out what is below its level', () => {
     const { written, logger } = lines('warn')
     logger.debug('a')
