@@ -17,7 +17,7 @@ const projects: Record<Project, object> = {
   'in-memory': shared,
   processes: shared,
   isolated: {},
-  // `vi.mock` needs the module runner.
+  // `vi.mock` needs the module runner. The empty `experimental` replaces the one below, which turns the runner off.
   mocking: { experimental: {}, fsModuleCache: true, setupFiles: ['scripts/lua/generate.js', 'test/support/setup.ts'] },
 }
 

@@ -107,7 +107,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   )
   const { heapLimitBytes } = await import('../../memory/process-heap.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
-  // Loading the code does not turn the event loop, which delivers signals between two immediates.
+  // A signal that arrived during the imports is still pending. Node runs its handler between two immediates.
   await setImmediate().then(() => setImmediate())
   // A stop signal has arrived before the node was started, so there is nothing to close.
   if (request.isMade) return
@@ -119,7 +119,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
       { adapters, outlivesRemoval: true },
     )
     // Pretenuring suits the objects of a checkpoint or a backlog. It is turned off only now, and only for Redis's pipelines.
-    if ((nodeOptions as { redis?: unknown }).redis) disablePretenuring()
+    if ('redis' in node.adapterPorts) disablePretenuring()
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
     collectWhenIdle()

@@ -59,7 +59,7 @@ export class RandomBucket {
       [] as string[],
     ]
     for (const [key, { name, neededMs }] of this.#live) {
-      // Objects reach the list in steps, and the next entry may already delete those that have.
+      // A release schedules the deletions over several entries, so an object may not be among them yet.
       if (bucket.segment(name)?.object?.key === key || (isReleasing && !deletions.has(key))) continue
       if (key.startsWith(path)) expect(deletions.get(key)?.dueMs).toBeGreaterThanOrEqual(neededMs)
       seen.push(bucket.segment(name) ? 'a replaced object' : 'a removed object')
