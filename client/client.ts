@@ -276,8 +276,9 @@ export class Client implements AsyncDisposable {
    * A message that cannot be decoded or does not match the topic's schema is requeued with a backoff, and the logger
    * gets an error with the path of the invalid value.
    *
-   * Messages arrive in the order of the queue. But if one subscription makes no progress for some seconds, its buffered
-   * messages are requeued, so that it does not starve the others.
+   * Each subscription gets its messages in the order of the queue, but does not wait for the others. Only a `key` orders
+   * messages across subscriptions, and while one closes. If a subscription makes no progress for some seconds, its
+   * buffered messages are requeued, so that it does not starve the others.
    *
    * Rejects with `Precondition` if the queue is exclusive to another client, and with `NoQuorum` or `Connection` after
    * `publishTimeoutMs`.
