@@ -72,6 +72,16 @@ export class PatternBuffer {
   }
 }
 
+/**
+ * A requeued message has arrived after those behind it. It takes the number of its successor, so that a sort by arrival
+ * keeps the buffer's order. Otherwise inserting it again would scan the whole buffer.
+ */
+function withRisingArrivals(deliveries: Delivery[]): Delivery[] {
+  for (let i = deliveries.length - 2; i >= 0; i--)
+    deliveries[i]!.arrival = Math.min(deliveries[i]!.arrival, deliveries[i + 1]!.arrival)
+  return deliveries
+}
+
 export class PatternBuffers {
   readonly #bySubscribers = new Map<string, PatternBuffer>()
   readonly #byTopic = new Map<string, PatternBuffer>()
@@ -92,7 +102,7 @@ export class PatternBuffers {
   }
 
   setSubscribers(subscribers: readonly Subscriber[]): void {
-    const waiting = [...this].flatMap((buffer) => [...buffer.waiting])
+    const waiting = [...this].flatMap((buffer) => withRisingArrivals([...buffer.waiting]))
     this.#subscribers = [...subscribers]
     this.#bySubscribers.clear()
     this.#byTopic.clear()
