@@ -495,6 +495,8 @@ const firstVersions = {
   hasIdentityQuotas: 10,
   /** A client can claim deliveries (`SettleOutcome.claimed`), which stay in flight if it is detached for its silence. */
   keepsClaimedDeliveries: 10,
+  /** In one dispatch, the subscriptions of a session get consecutive messages each, instead of alternating. */
+  fillsSubscriptionsInOrder: 10,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -300,12 +300,6 @@ export function emptyBatch(consumer: Consumer, firstDelivery: number): Batch {
   }
 }
 
-interface Batches {
-  readonly all: Batch[]
-  /** The batch that may still grow, for each consumer. The subscriptions of a session have one together. */
-  readonly latest: Map<Consumer | Session, Batch>
-}
-
 interface Counts {
   delivered: number
   redelivered: number
@@ -316,7 +310,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   const { state } = context
   if (!isDispatchable(state, queue)) return 0
   const { backlog } = queue
-  const batches: Batches = { all: [], latest: new Map() }
+  const batches = new Map<Consumer, Batch>()
   const counts = { delivered: 0, redelivered: 0 }
   let used = 0
   while (used < budget && backlog.possiblePoison > 0 && !hasExpired(state, queue)) {
@@ -327,14 +321,20 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     used += alone === undefined ? 1 : deliver(state, alone, backlog.takePossiblePoison(), counts)
   }
   let batch: Batch | undefined
+  let filling: Map<Session, Consumer> | undefined
   let capacity = rateCapacityOf(queue, state.timeMs)
   const mayExpire = queue.expiry.slot >= 0
   while (used < budget && capacity > 0 && !(mayExpire && hasExpired(state, queue))) {
     const retrying = retryingReceive(queue)
     const isRetry = retrying !== undefined && isRetryNext(backlog)
     const isInTurn = !isRetry && backlog.hasNext
-    const consumer = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedReceive(state, queue)
-    if (consumer === undefined) break
+    const next = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedReceive(state, queue)
+    if (next === undefined) break
+    let consumer = next
+    if (next.reportsStarts && next.next !== next && state.rules.fillsSubscriptionsInOrder) {
+      filling ??= new Map()
+      consumer = subscriptionToFill(filling, next)
+    }
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
     if (batch === undefined) {
       leaveRing(consumer)
@@ -364,21 +364,31 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
       most -= delivered
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
     if (consumer.open.size >= consumer.window) leaveRing(consumer)
-    // Pass the turn to the next consumer. If the channel has become full, its consumers have left the ring already.
-    else if (isInTurn) advanceRing(consumer)
+    // Pass the turn to the next consumer. If this one or its channel has become full, it has left the ring already.
+    if (isInTurn) advanceRing(next)
   }
   count(state, queue, counts)
-  // The order of the running jobs is state, and is by consumer.
-  queue.jobIds?.trackDeliveries([...Map.groupBy(batches.all, ({ consumer }) => consumer).values()].flat())
-  if (queue.flowJobs !== undefined) trackDeliveries(state, queue, batches.all)
+  queue.jobIds?.trackDeliveries(batches.values())
+  if (queue.flowJobs !== undefined) trackDeliveries(state, queue, batches.values())
   if (mayExpire) watchExpiry(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
-  for (const made of batches.all) {
+  for (const made of batches.values()) {
     made.consumer.session.open += made.indexes.length
     context.effects.push(deliverEffect(currentAttachment(made.consumer.session)!, made))
     if (made.consumer.wait !== undefined) serve(context, made.consumer, made.indexes.length)
   }
   return used
+}
+
+/**
+ * A client passes the messages of all its subscriptions on a queue to the same handlers. So one subscription takes the
+ * turns of the session's others until it has no credit. Their batches then follow each other in the order of the queue.
+ */
+function subscriptionToFill(filling: Map<Session, Consumer>, inTurn: Consumer): Consumer {
+  const current = filling.get(inTurn.session)
+  if (current?.next !== undefined) return current
+  filling.set(inTurn.session, inTurn)
+  return inTurn
 }
 
 /**
@@ -422,19 +432,13 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   }
 }
 
-/**
- * Returns undefined if the consumer's session is no longer attached. A client passes the messages of all its
- * subscriptions on a queue to the same handlers. So a subscription's batch ends when another one of the session gets a
- * message, and the batches are in the order of the queue.
- */
-function batchFor(state: State, consumer: Consumer, batches: Batches): Batch | undefined {
-  const recipient = consumer.reportsStarts ? consumer.session : consumer
-  const known = batches.latest.get(recipient)
-  if (known?.consumer === consumer) return known
+/** Returns undefined if the consumer's session is no longer attached. */
+function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
+  const known = batches.get(consumer)
+  if (known !== undefined) return known
   if (currentAttachment(consumer.session) === undefined) return undefined
   const batch = emptyBatch(consumer, consumer.nextDelivery)
-  batches.all.push(batch)
-  batches.latest.set(recipient, batch)
+  batches.set(consumer, batch)
   state.timers.setNoLater(consumer.visibility, state.timeMs + consumer.visibilityTimeoutMs)
   return batch
 }

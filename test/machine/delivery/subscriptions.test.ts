@@ -1,20 +1,29 @@
-import { describe, expect, it } from 'vitest'
-import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { expect, it } from 'vitest'
 import { deliveriesOf, World } from '../support/world.ts'
 
-describe('two subscriptions of one session on a queue', () => {
-  it('get their deliveries in the order of the queue, while the checkpoint lists their jobs by consumer', () => {
-    const world = new World()
-    world.machine.raise(MACHINE_VERSION)
-    const client = world.open()
-    client.queue('q', 't')
-    for (const _ of [1, 2])
-      client.control({ type: 'consume', queue: 'q', prefetch: 5, visibilityTimeoutMs: 1_000, reportsStarts: true })
-    const attributes = [0, 1, 2, 3].map((i) => ({ dedupId: `job${i}`, dedupMode: 1 }))
-    const effects = world.apply({ ...client.publishFrame('#q', '#q', '#q', '#q'), attributes })
-    expect(deliveriesOf(effects).flatMap(({ positions }) => positions)).toEqual([0, 1, 2, 3])
-    // Nodes of 0.7.0 write these bytes for the same log.
-    const checkpoint = Buffer.concat([...world.machine.checkpoint().chunks()]).toString('latin1')
-    expect(checkpoint.match(/job\d/g)).toEqual(['job0', 'job2', 'job1', 'job3'])
-  })
+/** The positions in each effect, for two subscriptions of one session and then one of another session. */
+function batchesAt(machineVersion: number): (readonly number[])[] {
+  const world = new World()
+  world.machine.raise(machineVersion)
+  const [one, other] = [world.open(), world.open()]
+  one.queue('q', 't')
+  for (const client of [one, one, other])
+    client.control({ type: 'consume', queue: 'q', prefetch: 3, visibilityTimeoutMs: 1_000, reportsStarts: true })
+  return deliveriesOf(one.publish(...Array(9).fill('t'))).map(({ positions }) => positions)
+}
+
+it('the subscriptions of a session get one batch each, in the order of the queue, and leave others their turns', () => {
+  expect(batchesAt(10)).toEqual([
+    [0, 1, 3],
+    [2, 5, 7],
+    [4, 6, 8],
+  ])
+})
+
+it('the subscriptions of a session alternate under machine version 9', () => {
+  expect(batchesAt(9)).toEqual([
+    [0, 3, 6],
+    [1, 4, 7],
+    [2, 5, 8],
+  ])
 })

@@ -5,6 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
+import { sumOf } from './capacity.ts'
 import { detach, noteServed } from './detached.ts'
 import { feedWaitEndMs, locationOf } from './groups.ts'
 import {
@@ -86,17 +87,15 @@ function acceptOfQueue(
   const sequences = new Map<object, ModelMessage[]>()
   for (const effect of deliveries) {
     const recipient = recipients.find(({ consumer }) => consumer.id === effect.consumer)
-    if (recipient === undefined || (recipient.got.length > 0 && !recipient.consumer.reportsStarts)) {
+    if (recipient === undefined || recipient.got.length > 0) {
       problems.push(`consumer ${effect.consumer} is detached, or was served twice`)
       continue
     }
     const { consumer } = recipient
-    const taken = take(model, effect, consumer, ready, got, problems)
-    const key = consumer.reportsStarts ? consumer.session : consumer
-    sequences.set(key, [...(sequences.get(key) ?? []), ...taken])
-    recipient.got = [...recipient.got, ...taken]
+    recipient.got = take(model, effect, consumer, ready, got, problems)
+    sequences.set(poolOf(model, consumer), [...(sequences.get(poolOf(model, consumer)) ?? []), ...recipient.got])
     if (effect.sharedQueue !== (consumer.reportsStarts ? queue.name : undefined)) problems.push('wrong sharedQueue')
-    if (taken.length === 0 || recipient.got.length > recipient.credit) {
+    if (recipient.got.length === 0 || recipient.got.length > recipient.credit) {
       problems.push(`got ${recipient.got.length} of ${recipient.credit}`)
     }
   }
@@ -124,8 +123,13 @@ function acceptOfQueue(
   const able = recipientsOf(model, queue, deliveries, recipients, problems)
   const hasOthers = nextOf(model, queue) !== undefined
   checkSuspects(ready, able, hasOthers, problems)
-  checkFairness(ready, able, problems)
+  checkFairness(model, ready, able, problems)
   return problems
+}
+
+/** The subscriptions of a session take each other's turns. Any other consumer is a pool of its own. */
+function poolOf(model: ModelState, consumer: ModelConsumer): object {
+  return consumer.reportsStarts && model.machineVersion >= 10 ? consumer.session : consumer
 }
 
 /** A receive gets messages once. */
@@ -341,13 +345,27 @@ function isIdle({ credit, got }: Recipient): boolean {
   return got.length < credit && !got.some(isSuspect)
 }
 
-/** Consumers with a higher priority get messages first. Those of one priority get equal shares, within their credit. */
-function checkFairness(ready: readonly ModelMessage[], recipients: readonly Recipient[], problems: string[]): void {
+/**
+ * Consumers with a higher priority get messages first. Those of one priority get equal shares, within their credit. In
+ * each round, a pool with credit gets at least one message, and at most one for each of its consumers.
+ */
+function checkFairness(
+  model: ModelState,
+  ready: readonly ModelMessage[],
+  recipients: readonly Recipient[],
+  problems: string[],
+): void {
   // A consumer that is reserved for a suspect gets less.
   const isCalm = !ready.some(isSuspect)
+  const countsInPool = ({ consumer }: Recipient) =>
+    recipients
+      .filter((each) => each.consumer.priority === consumer.priority)
+      .filter((each) => poolOf(model, each.consumer) === poolOf(model, consumer))
+      .map(({ got }) => got.length)
   for (const a of recipients) {
     for (const b of recipients) {
-      const [most, least] = [a.got.length, b.got.length]
+      const [ofA, least] = [countsInPool(a), sumOf(countsInPool(b))]
+      const most = Math.ceil(sumOf(ofA) / ofA.length)
       const lead = b.consumer.priority - a.consumer.priority
       // Only an SQS receive can get the messages of busy keys.
       if (a.consumer.sqsReceive?.batchesKeys === false && a.got.some(({ key }) => key !== undefined)) continue
@@ -355,7 +373,7 @@ function checkFairness(ready: readonly ModelMessage[], recipients: readonly Reci
         lead === 0
           ? most > least + 1 && !a.consumer.sqsReceive?.batchesKeys
           : lead > 0 && most > 0 && !a.consumer.sqsReceive?.retriesKeys
-      if (isCalm && isUnfair && least < b.credit) problems.push(`${most} and ${least} is not fair`)
+      if (isCalm && isUnfair && b.got.length < b.credit) problems.push(`${most} and ${least} is not fair`)
     }
   }
 }
