@@ -15,3 +15,7 @@ export async function startCluster(...args: Parameters<typeof ProcessCluster.sta
   onTestFinished(() => cluster.stop())
   return cluster
 }
+
+/** What the previous release says to a finalized upgrade's data. It depends on which new format it reads first. */
+export const REFUSAL =
+  /version \d+ of the machine is unknown|install a newer release|format \d+ is unknown to this program/

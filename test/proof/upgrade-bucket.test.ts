@@ -13,7 +13,7 @@ import { NEWEST_RELEASE } from '../releases/releases.ts'
 import { statusOf } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
-import { HANG_MS, startCluster } from './for-test.ts'
+import { HANG_MS, REFUSAL, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess } from './process-cluster.ts'
 
@@ -154,7 +154,7 @@ it(
     n3.bin = released
     n3.start()
     await n3.gone()
-    expect(n3.output).toMatch(/version \d+ of the machine is unknown|install a newer release/)
+    expect(n3.output).toMatch(REFUSAL)
   },
   HANG_MS,
 )

@@ -15,7 +15,7 @@ import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { hasAllRuns } from '../support/property.ts'
-import { HANG_MS, startCluster } from './for-test.ts'
+import { HANG_MS, REFUSAL, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
 import type { NodeProcess, ProcessCluster } from './process-cluster.ts'
 
@@ -186,8 +186,12 @@ it.each(hasAllRuns ? [PREVIOUS_RELEASE] : [])(
     n3.bin = released
     n3.start()
     await n3.gone()
-    expect(n3.output).toMatch(/version \d+ of the machine is unknown|install a newer release/)
+    expect(n3.output).toMatch(REFUSAL)
     expect((await get(n1.url, '/readyz')).ok).toBe(true)
+    n3.bin = undefined
+    n3.start()
+    await running.ready()
+    await running.agreedState()
     const { ready } = await client.queue('jobs').stats({ consistent: true })
     // The queue has got the appends too. Its oldest message was published before the upgrade.
     expect(ready).toBe(120)
