@@ -315,7 +315,8 @@ function compareStates(machine: Machine, model: Model): void {
   expectEqual(machine.schedules.all(), model.schedules)
   expectConservation(machine, model)
   const [timerMs, dueMs] = [machine.nextTimerMs(), model.dueMs()].map((each) => each ?? Number.POSITIVE_INFINITY)
-  if (timerMs! > dueMs!) expect(timerMs).toBeLessThanOrEqual(dueMs!)
+  // An outage can move a key's expiry into the past. Its timer is then due at once.
+  if (timerMs! > dueMs!) expect(timerMs).toBeLessThanOrEqual(Math.max(dueMs!, model.timeMs))
   const scheduledMs = model.scheduledMs()
   if (scheduledMs !== undefined) expect(machine.nextScheduleMs()).toBeLessThanOrEqual(scheduledMs)
 }
