@@ -92,6 +92,17 @@ class CommandLine<R extends RunResult<object>> {
 
   async #simulateMany({ firstSeed, seeds, workers, floors }: Settings): Promise<number> {
     const began = performance.now()
+    const report = await this.#runInWorkers(firstSeed, seeds, workers)
+    console.log(report.lines((performance.now() - began) / 1000).join('\n'))
+    const missed = floors ? report.missedCoverage() : []
+    for (const line of missed) console.log(`coverage is too low: ${line}`)
+    const { failures } = report
+    if (failures.length > 0) console.log(`failed seeds: ${failures.map(({ seed }) => seed).join(' ')}`)
+    return failures.length === 0 && missed.length === 0 ? 0 : 1
+  }
+
+  /** Prints the first failures as they occur. */
+  async #runInWorkers(firstSeed: number, seeds: number, workers: number): Promise<Report<R>> {
     const { minimumCoverage, script, worker } = this.#simulator
     const report = new Report<R>(minimumCoverage)
     const onResult = (result: R) => {
@@ -106,12 +117,7 @@ class CommandLine<R extends RunResult<object>> {
     } finally {
       remove()
     }
-    console.log(report.lines((performance.now() - began) / 1000).join('\n'))
-    const missed = floors ? report.missedCoverage() : []
-    for (const line of missed) console.log(`coverage is too low: ${line}`)
-    const { failures } = report
-    if (failures.length > 0) console.log(`failed seeds: ${failures.map(({ seed }) => seed).join(' ')}`)
-    return failures.length === 0 && missed.length === 0 ? 0 : 1
+    return report
   }
 
   /** Tests all mutations, `workers` at a time. Those without a witness may take long, so they start first. */
@@ -138,11 +144,13 @@ class CommandLine<R extends RunResult<object>> {
     return found === wanted.length ? 0 : 1
   }
 
-  /** A seed that also fails without a mutation would be recorded as its witness, and detect nothing. */
+  /**
+   * A seed that also fails without a mutation would be recorded as its witness, and detect nothing. It runs in a worker,
+   * since a run may replace the timers that the other mutations' pools use.
+   */
   async #requirePass(seed: number): Promise<void> {
-    const result = await this.#simulator.runSeed(seed)
-    if (result.failure !== undefined)
-      throw new Error(`Without a mutation, ${describeFailure(result, this.#simulator.script)}`)
+    if ((await this.#runInWorkers(seed, 1, 1)).failures.length > 0)
+      throw new Error(`seed ${seed} fails without a mutation`)
   }
 }
 
