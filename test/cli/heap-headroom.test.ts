@@ -57,6 +57,24 @@ it.each([
   },
 )
 
+it.runIf(isTestedNode())('With memory to spare, buffers may grow by as much as the heap', async () => {
+  // The buffers are never written, so they take no real memory.
+  const program = `
+    import { setImmediate } from 'node:timers/promises'
+    import { keepBufferHeadroom, keepHeapHeadroom } from '${source}'
+    keepHeapHeadroom()
+    keepBufferHeadroom()
+    const kept = []
+    for (let i = 0; i < 3000; i++) {
+      kept[i % 100] = new ArrayBuffer(2 ** 20)
+      await setImmediate()
+    }`
+  const args = ['--max-old-space-size=4096', '--trace-gc', ...typeScriptFlags, '--input-type=module', '--eval', program]
+  const { stdout } = await promisify(execFile)(process.execPath, args)
+  // The process collects about 5 times. With V8's own factor for buffers it collects about 25 times.
+  expect(stdout.match(/Mark-Compact/g)!.length).toBeLessThan(15)
+})
+
 const youngGenerations = [
   { flags: [], isLimited: true },
   { flags: ['--max-semi-space-size=32'], isLimited: false },

@@ -26,6 +26,9 @@ const POLL_MS = 1_000
  * `--heap-growing-percent`.
  */
 const BUFFERS_FLAG = 'external-memory-accounted-in-global-limit'
+/** With `BUFFERS_FLAG`, this one still limits the growth of buffers, by default to 30 %. */
+const BUFFERS_FACTOR_FLAG = 'external-memory-max-growing-factor'
+const BUFFERS_FACTOR_DEFAULT = 1.3
 /** V8 would double a semi-space up to 32 MiB. The young generation has two. */
 const SEMI_SPACE_BYTES = 16 * 1024 * 1024
 /** In a larger heap, each collection of the young generation takes longer, and its size matters less. */
@@ -79,10 +82,11 @@ export function keepHeapHeadroom(): void {
 
 /**
  * Keeps the V8 flag `BUFFERS_FLAG` set while memory use is well below the heap budget and the memory of the container
- * and the machine. Does nothing on an untested version of Node, or if the operator has passed the flag or its negation to Node.
+ * and the machine, and raises `BUFFERS_FACTOR_FLAG` meanwhile. Does nothing on an untested version of Node, or if the
+ * operator has passed one of these flags to Node.
  */
 export function keepBufferHeadroom(heapBudgetBytes = 0): void {
-  if (!isTestedNode() || isChosenByOperator(BUFFERS_FLAG)) return
+  if (!isTestedNode() || [BUFFERS_FLAG, BUFFERS_FACTOR_FLAG].some(isChosenByOperator)) return
   const limits = [heapBudgetBytes, heapLimitBytes(), process.constrainedMemory(), totalmem()]
   const limitBytes = Math.min(...limits.filter((bytes) => bytes > 0))
   let isSet = false
@@ -91,6 +95,7 @@ export function keepBufferHeadroom(heapBudgetBytes = 0): void {
     if (hasMemoryToSpare(heapBytes + bufferBytes, limitBytes) === isSet) return
     isSet = !isSet
     setFlagsFromString(`--${isSet ? '' : 'no-'}${BUFFERS_FLAG}`)
+    setFlagsFromString(`--${BUFFERS_FACTOR_FLAG}=${isSet ? 1 + PERCENT_MAX / 100 : BUFFERS_FACTOR_DEFAULT}`)
   }
   adapt()
   every(backgroundClock, POLL_MS, adapt)
