@@ -83,7 +83,7 @@ const youngGenerations = [
 it.each(isTestedNode() ? youngGenerations : [])(
   'The young generation is limited with $flags: $isLimited',
   async ({ flags, isLimited }) => {
-    // Objects that survive make the young generation grow.
+    // Objects that survive make the young generation grow, unless V8 allocates them in the old one.
     const program = `
     import { setImmediate } from 'node:timers/promises'
     import { getHeapSpaceStatistics } from 'node:v8'
@@ -97,7 +97,8 @@ it.each(isTestedNode() ? youngGenerations : [])(
       await setImmediate()
     }
     console.log(youngBytes <= 32 * 2 ** 20)`
-    const args = [...flags, '--heap-growing-percent=300', ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const heapFlags = [...flags, '--heap-growing-percent=300', '--no-allocation-site-pretenuring']
+    const args = [...heapFlags, ...typeScriptFlags, '--input-type=module', '--eval', program]
     const env = { ...process.env, NO_COLOR: '1' }
     expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited}\n`)
   },
