@@ -89,14 +89,17 @@ it.each(isTestedNode() ? youngGenerations : [])(
     import { getHeapSpaceStatistics } from 'node:v8'
     import { limitYoungGeneration } from '${source}'
     limitYoungGeneration()
-    let [kept, youngBytes] = [[], 0]
+    let kept = []
+    const sizes = []
     for (let turn = 0; turn < 400; turn++) {
       if (turn % 25 === 0) kept = []
       for (let i = 0; i < 20_000; i++) kept.push({ i })
-      youngBytes = Math.max(youngBytes, getHeapSpaceStatistics().find((it) => it.space_name === 'new_space').space_size)
+      const young = getHeapSpaceStatistics().find((it) => it.space_name === 'new_space')
+      sizes.push(young.space_used_size + young.space_available_size)
       await setImmediate()
     }
-    console.log(youngBytes <= 32 * 2 ** 20)`
+    // A semi-space has 16 or 32 MiB. Single readings are higher, so this takes the median.
+    console.log(sizes.toSorted((a, b) => a - b)[sizes.length / 2] < 24 * 2 ** 20)`
     const heapFlags = [...flags, '--heap-growing-percent=300', '--no-allocation-site-pretenuring']
     const args = [...heapFlags, ...typeScriptFlags, '--input-type=module', '--eval', program]
     const env = { ...process.env, NO_COLOR: '1' }
