@@ -56,8 +56,8 @@ const RELEASED_NAMES = new Map(Object.entries({ ranges: 'runs', logRange: 'place
 /** Hashes effects regardless of the order of their fields, and with the field names of the releases. */
 function sorted(key: string, value: unknown): unknown {
   if (key === 'type' && value === 'backfillDue') return 'feedable'
-  // The effects of the releases lack this field.
-  if (key === 'neverFailed') return undefined
+  // The effects of the releases lack these fields.
+  if (key === 'neverFailed' || key === 'sharedQueue') return undefined
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   const fields = Object.entries(value).map(([name, field]) => [RELEASED_NAMES.get(name) ?? name, field] as const)
