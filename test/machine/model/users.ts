@@ -119,7 +119,7 @@ function isOwnPassword(model: ModelState, session: ModelSession, command: Comman
   const trust = model.machineVersion < 9 ? {} : command.trust
   const isAlone =
     Object.keys({ ...tokens, ...trust, ...accessKeys, ...rights, ...denied, ...quotas, ...metadata }).length === 0
-  const isOwn = user === session.user && model.users.some(({ name }) => name === user)
+  const isOwn = user === session.user && userOf(model, user) !== undefined
   return model.machineVersion >= 5 && isOwn && isAlone && !session.isTrusted && typeof password === 'string'
 }
 
