@@ -401,7 +401,7 @@ export class Client implements AsyncDisposable {
    */
   async whoami(options?: CallOptions): Promise<WhoAmI> {
     const signal = rejectUnknown('whoami', options)
-    const { login, permissions } = await this.#session.requests.query('cluster', {}, { signal })
+    const { login, permissions } = await this.#session.queries.ask('cluster', {}, { signal })
     if (!login || !permissions) throw new MeshError('Precondition', 'this client is not logged in as a user')
     return { user: login.user, placeholders: login.placeholders ?? placeholdersOf(login.user), ...permissions }
   }
@@ -414,7 +414,7 @@ export class Client implements AsyncDisposable {
   async usage(options?: UsageOptions): Promise<UserUsage> {
     rejectUnknown('usage', options, ['user', 'signal'])
     const query = { consistent: true, ...(options?.user !== undefined && { name: checkText('user', options.user) }) }
-    return await this.#session.requests.query('usage', query, { signal: options?.signal })
+    return await this.#session.queries.ask('usage', query, { signal: options?.signal })
   }
 
   /**

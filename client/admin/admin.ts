@@ -25,9 +25,9 @@ import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag, wholeNumber } from '../base/option-values.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
+import { readAllPages } from '../connection/all-pages.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
-import { readAllPages } from '../request/all-pages.ts'
 import type { Session } from '../session.ts'
 import type { SeekOptions, SeekResult } from '../stream/group.ts'
 import type { ReadFrom } from '../stream/read-options.ts'
@@ -106,7 +106,7 @@ export class Admin {
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
     const signal = rejectUnknown('queues', options, STATS_OPTIONS)
     const consistent = flag('consistent', options?.consistent, false)
-    return await readAllPages((after) => this.#session.requests.query('queues', { after, consistent }, { signal }))
+    return await readAllPages((after) => this.#session.queries.ask('queues', { after, consistent }, { signal }))
   }
 
   /**
@@ -115,12 +115,12 @@ export class Admin {
    * very many queues.
    */
   async queuePage(options?: QueuePageOptions): Promise<QueuePage> {
-    return await this.#session.requests.query('queuePage', readQueuePageOptions(options), { signal: options?.signal })
+    return await this.#session.queries.ask('queuePage', readQueuePageOptions(options), { signal: options?.signal })
   }
 
   /** Returns one page of the list of clients that are connected to any node of the cluster. */
   async connections(options?: ConnectionPageOptions): Promise<ConnectionPage> {
-    return await this.#session.requests.query('connections', readConnectionPageOptions(options), {
+    return await this.#session.queries.ask('connections', readConnectionPageOptions(options), {
       signal: options?.signal,
     })
   }
@@ -131,7 +131,7 @@ export class Admin {
    */
   async services(options: ServicePageOptions = {}): Promise<ServicePage> {
     const query = readPageOptions('services', options, serviceOrders)
-    return await this.#session.requests.query('services', query, { signal: options.signal })
+    return await this.#session.queries.ask('services', query, { signal: options.signal })
   }
 
   /**
@@ -141,7 +141,7 @@ export class Admin {
    */
   async closeConnection(session: number, options?: CallOptions): Promise<void> {
     const name = String(wholeNumber('session', session, 0, Number.MAX_SAFE_INTEGER))
-    await this.#session.requests.query(
+    await this.#session.queries.ask(
       'closeConnection',
       { name, consistent: true },
       { signal: rejectUnknown('closeConnection', options) },
@@ -150,7 +150,7 @@ export class Admin {
 
   /** Lists the free disk space, the memory and the alerts of each member. Requires the permission `observe`. */
   async nodes(options?: CallOptions): Promise<NodeResources[]> {
-    return await this.#session.requests.query('nodes', {}, { signal: rejectUnknown('nodes', options) })
+    return await this.#session.queries.ask('nodes', {}, { signal: rejectUnknown('nodes', options) })
   }
 
   /**
@@ -162,7 +162,7 @@ export class Admin {
     const signal = rejectUnknown('history', options, ['queue', 'signal'])
     const name = options?.queue
     if (name !== undefined) checkQueueName(name)
-    const rows = await this.#session.requests.query('history', defined({ name }), { signal })
+    const rows = await this.#session.queries.ask('history', defined({ name }), { signal })
     return rows.map(historyPoint)
   }
 
@@ -217,7 +217,7 @@ export class Admin {
   async route(topic: string | Topic, options?: RouteOptions): Promise<TopicRoute> {
     const query = readRoute(partsOf(topic).name, options)
     const signal = options?.signal
-    return await this.#session.requests.query('route', query, { signal })
+    return await this.#session.queries.ask('route', query, { signal })
   }
 
   /** Lists the links into this cluster by name. Needs `observe`, or the permission to read the store `meshmq.links`. */
@@ -248,7 +248,7 @@ export class Admin {
     const query = { consistent: flag('consistent', options.consistent, false) }
     const streams = await untilCounted(this.#session, this.#settings, (countWaitMs) =>
       readAllPages((after) =>
-        this.#session.requests.query('streams', { ...query, after, countWaitMs }, { signal: options.signal }),
+        this.#session.queries.ask('streams', { ...query, after, countWaitMs }, { signal: options.signal }),
       ),
     )
     return streams.map(streamStatsOf)
@@ -264,7 +264,7 @@ export class Admin {
     if (name !== undefined) checkStreamName(name)
     const query = { consistent: flag('consistent', options.consistent, false), ...defined({ name }) }
     const groups = await readAllPages((after) =>
-      this.#session.requests.query('consumerGroups', { ...query, after }, { signal }),
+      this.#session.queries.ask('consumerGroups', { ...query, after }, { signal }),
     )
     return groups.flat()
   }
@@ -299,7 +299,7 @@ export class Admin {
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
     const signal = rejectUnknown('exchanges', options)
     return await readAllPages((after) =>
-      this.#session.requests.query('exchanges', { after, consistent: true }, { signal }),
+      this.#session.queries.ask('exchanges', { after, consistent: true }, { signal }),
     )
   }
 
@@ -335,7 +335,7 @@ export class Admin {
    */
   async useOf(name: string, options?: CallOptions): Promise<string | undefined> {
     const signal = rejectUnknown('useOf', options)
-    return (await this.#session.requests.query('use', { name, consistent: true }, { signal })) ?? undefined
+    return (await this.#session.queries.ask('use', { name, consistent: true }, { signal })) ?? undefined
   }
 
   /** Lists the protected patterns, sorted. Requires the permission `observe`. */
@@ -349,7 +349,7 @@ export class Admin {
    */
   async redisUsage(options?: CallOptions): Promise<RedisUsage> {
     const signal = rejectUnknown('redisUsage', options)
-    return await this.#session.requests.query('redisUsage', { consistent: true }, { signal })
+    return await this.#session.queries.ask('redisUsage', { consistent: true }, { signal })
   }
 
   /** Lists one page of the Redis keys for which the user has the permission `read`. */
@@ -525,6 +525,6 @@ export class Admin {
    * `node`, `version`, `machine` and `permissions`.
    */
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
-    return await this.#session.requests.query('cluster', {}, { signal: rejectUnknown('cluster', options) })
+    return await this.#session.queries.ask('cluster', {}, { signal: rejectUnknown('cluster', options) })
   }
 }

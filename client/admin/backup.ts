@@ -51,7 +51,7 @@ async function backupPart(
 ): Promise<BackupPart> {
   for (let tries = 1; ; tries++) {
     try {
-      return await session.requests.query('backup', query, { signal })
+      return await session.queries.ask('backup', query, { signal })
     } catch (error) {
       if (!(error instanceof MeshError) || tries === BACKUP_TRIES_MAX) throw error
       // A backup query fails with Overloaded while the bucket is slow or failing, so pause before the retry.

@@ -81,7 +81,7 @@ export class BucketCalls {
 
   async status(options: CallOptions | undefined): Promise<BucketStatus | undefined> {
     const signal = rejectUnknown('bucket', options)
-    return (await this.#session.requests.query('bucket', { consistent: true }, { signal })) ?? undefined
+    return (await this.#session.queries.ask('bucket', { consistent: true }, { signal })) ?? undefined
   }
 
   async check(options: CheckBucketOptions = {}): Promise<BucketCheck> {
@@ -104,11 +104,7 @@ export class BucketCalls {
   async #run(task: BucketTask, signal: AbortSignal | undefined): Promise<unknown> {
     const name = nanoid()
     for (let consistent = true; ; consistent = false) {
-      const { isDone, result } = await this.#session.requests.query(
-        'bucketTask',
-        { name, task, consistent },
-        { signal },
-      )
+      const { isDone, result } = await this.#session.queries.ask('bucketTask', { name, task, consistent }, { signal })
       if (isDone) return result
     }
   }

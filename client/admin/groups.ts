@@ -56,7 +56,7 @@ export class Groups {
   async page({ stream: name, ...options }: GroupPageOptions = {}): Promise<GroupPage> {
     if (name !== undefined) checkStreamName(name)
     const query = { ...readPageOptions('groups', options, GROUP_ORDERS), ...defined({ name }) }
-    return await this.#session.requests.query('groupPage', query, { signal: options.signal })
+    return await this.#session.queries.ask('groupPage', query, { signal: options.signal })
   }
 
   async details(name: GroupName, options: StatsOptions = {}): Promise<GroupDetails> {
@@ -76,9 +76,9 @@ export class Groups {
     const [query, dryRun, { signal }] = [queryOf(name), flag('dryRun', options.dryRun, false), options]
     const kind = name.kind ?? (await this.#describe(name, true, signal)).kind
     if (kind === 'sdk') return await this.#handleOf(name).seek(to, options)
-    const { requests, publisher } = this.#session
+    const { queries, publisher } = this.#session
     const planFor = async (seek: GroupStart) =>
-      await requests.query('seekPlan', { ...query, kind, seek, consistent: true }, { signal })
+      await queries.ask('seekPlan', { ...query, kind, seek, consistent: true }, { signal })
     const calls = new StreamCalls(name.stream, this.#session, this.#settings)
     const plan = await planFor(await resolveStart(calls, this.#session, to, signal))
     const result = { before: plan.before, after: plan.after }
@@ -98,7 +98,7 @@ export class Groups {
 
   async #describe(name: GroupName, consistent: boolean, signal: AbortSignal | undefined): Promise<GroupDetails> {
     const query = { ...queryOf(name), consistent }
-    return await this.#session.requests.query('group', query, { signal })
+    return await this.#session.queries.ask('group', query, { signal })
   }
 
   #handleOf({ stream, group }: GroupName): Group {

@@ -9,7 +9,7 @@ import type { Session } from '../session.ts'
 
 export async function listLimits(session: Session, options?: CallOptions): Promise<LimitUsage[]> {
   const signal = rejectUnknown('limits', options)
-  return await session.requests.query('limits', { consistent: true }, { signal })
+  return await session.queries.ask('limits', { consistent: true }, { signal })
 }
 
 export async function setLimit(

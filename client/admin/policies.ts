@@ -17,7 +17,7 @@ import type { Session } from '../session.ts'
 
 export async function listPolicies(session: Session, options?: CallOptions): Promise<ListedPolicy[]> {
   const signal = rejectUnknown('policies', options)
-  return await session.requests.query('policies', { consistent: true }, { signal })
+  return await session.queries.ask('policies', { consistent: true }, { signal })
 }
 
 export async function setPolicy(

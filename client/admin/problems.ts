@@ -18,5 +18,5 @@ export async function listProblems(session: Session, options: ProblemsOptions = 
   const signal = rejectUnknown('problems', options, ['stalledMs', 'limit', 'signal'])
   const stalledMs = wholeNumber('stalledMs', options.stalledMs ?? STALLED_MS, 0, Number.MAX_SAFE_INTEGER)
   const max = wholeNumber('limit', options.limit ?? 50, 0, ROWS_MAX)
-  return await session.requests.query('problems', { stalledMs, max }, { signal })
+  return await session.queries.ask('problems', { stalledMs, max }, { signal })
 }

@@ -21,5 +21,5 @@ export async function changeProtection(
 
 export async function listProtectedPatterns(session: Session, options?: CallOptions): Promise<string[]> {
   const signal = rejectUnknown('protectedPatterns', options)
-  return [...(await session.requests.query('protectedPatterns', { consistent: true }, { signal }))]
+  return [...(await session.queries.ask('protectedPatterns', { consistent: true }, { signal }))]
 }

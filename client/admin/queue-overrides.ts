@@ -49,7 +49,7 @@ export async function unsetQueues(
 
 export async function listQueueOverrides(session: Session, options?: CallOptions): Promise<QueueOverride[]> {
   const signal = rejectUnknown('queueOverrides', options)
-  return await session.requests.query('overrides', { consistent: true }, { signal })
+  return await session.queries.ask('overrides', { consistent: true }, { signal })
 }
 
 async function override(

@@ -39,7 +39,7 @@ export interface BullmqQueuesOptions extends CallOptions {
 export async function listRedisKeys(session: Session, options: RedisKeysOptions = {}): Promise<RedisKeyPage> {
   const signal = rejectUnknown('redisKeys', options, ['prefix', 'after', 'limit', 'signal'])
   const query = { search: text('prefix', options.prefix), after: text('after', options.after), ...paging(options) }
-  return await session.requests.query('redisKeys', query, { signal })
+  return await session.queries.ask('redisKeys', query, { signal })
 }
 
 export async function readRedisKey(
@@ -49,13 +49,13 @@ export async function readRedisKey(
 ): Promise<RedisKeyContent | undefined> {
   const signal = rejectUnknown('redisKey', options, ['offset', 'limit', 'signal'])
   const query = { name: text('name', name ?? null), ...paging(options) }
-  return (await session.requests.query('redisKey', query, { signal })) ?? undefined
+  return (await session.queries.ask('redisKey', query, { signal })) ?? undefined
 }
 
 export async function listBullmqQueues(session: Session, options: BullmqQueuesOptions = {}): Promise<BullmqQueuePage> {
   const signal = rejectUnknown('bullmqQueues', options, ['search', 'offset', 'limit', 'signal'])
   const query = { search: text('search', options.search), ...paging(options) }
-  return await session.requests.query('bullmqQueues', query, { signal })
+  return await session.queries.ask('bullmqQueues', query, { signal })
 }
 
 function paging({ offset = 0, limit = 50 }: RedisKeyOptions): { offset: number; max: number; consistent: true } {

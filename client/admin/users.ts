@@ -126,7 +126,7 @@ export async function untilUsersApply(
 
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
   const signal = rejectUnknown('users', options)
-  const { users, hasPlaceholders } = await session.requests.query('users', { consistent: true }, { signal })
+  const { users, hasPlaceholders } = await session.queries.ask('users', { consistent: true }, { signal })
   if (hasPlaceholders) return users
   // The upgrade will escape them too, so that nobody takes literal braces for a placeholder.
   return users.map((user) => ({
@@ -138,7 +138,7 @@ export async function listUsers(session: Session, options?: CallOptions): Promis
 
 export async function generateAccessKey(session: Session, options?: CallOptions): Promise<AccessKey> {
   const signal = rejectUnknown('generateAccessKey', options)
-  return await session.requests.query('generateAccessKey', {}, { signal })
+  return await session.queries.ask('generateAccessKey', {}, { signal })
 }
 
 export async function setUser(
@@ -169,7 +169,7 @@ export async function setUser(
   await preventLockout(session, changes, signal)
   const scram = changes?.scram ?? (typeof password === 'string' ? await ownScram(session, user, signal) : undefined)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
-    secret === null ? null : session.requests.query(what, { secret }, { signal })
+    secret === null ? null : session.queries.ask(what, { secret }, { signal })
   const digests: Record<string, string | null> = {}
   for (const [name, token] of Object.entries(defined(tokens ?? {}))) digests[name] = await hash('digestToken', token)
   await command(session, settings, signal, {
@@ -188,11 +188,11 @@ export async function setUser(
 
 /** True if the client acts as this user, and the user has SCRAM. */
 async function ownScram(
-  { requests }: Session,
+  { queries }: Session,
   user: string,
   signal: AbortSignal | undefined,
 ): Promise<true | undefined> {
-  const { login } = await requests.query('cluster', {}, { signal })
+  const { login } = await queries.ask('cluster', {}, { signal })
   return (login?.user === user && login.hasScram) || undefined
 }
 
@@ -221,7 +221,7 @@ export async function preventLockout(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const query = { consistent: true, omitsUsers: true }
-  const { isOpen } = await session.requests.query('users', query, { signal }).catch((error: unknown) => {
+  const { isOpen } = await session.queries.ask('users', query, { signal }).catch((error: unknown) => {
     // `Forbidden` shows that the cluster already requires a login. Continue, because the change itself may be allowed,
     // for example if it sets the user's own password.
     if (error instanceof MeshError && error.code === 'Forbidden') return { isOpen: false }
@@ -239,7 +239,7 @@ async function canLogIn(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   if (password || Object.values(tokens ?? {}).some(Boolean)) return true
-  const { issuers = [] } = await session.requests.query('cluster', {}, { signal })
+  const { issuers = [] } = await session.queries.ask('cluster', {}, { signal })
   return Object.entries(trust ?? {}).some(([rule, isAdded]) => isAdded && issuers.includes(issuerOfRule(rule)))
 }
 

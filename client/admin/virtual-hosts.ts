@@ -48,7 +48,7 @@ export class VirtualHosts {
   }
 
   async list(signal: AbortSignal | undefined): Promise<VirtualHost[]> {
-    return (await this.#session.requests.query('virtualHosts', { consistent: true }, { signal })) as VirtualHost[]
+    return (await this.#session.queries.ask('virtualHosts', { consistent: true }, { signal })) as VirtualHost[]
   }
 
   async add(virtualHost: string, options: AddVirtualHostOptions | undefined): Promise<void> {
@@ -80,7 +80,7 @@ export class VirtualHosts {
    */
   async #empty(name: string, signal: AbortSignal | undefined): Promise<void> {
     for (let before = Number.POSITIVE_INFINITY; ;) {
-      const query = this.#session.requests.query('virtualHosts', { name, consistent: true }, { signal })
+      const query = this.#session.queries.ask('virtualHosts', { name, consistent: true }, { signal })
       const { queues, streams = [], exchanges, total, obstacle } = (await query) as VirtualHostContents
       if (obstacle !== undefined)
         throw new MeshError('Precondition', `cannot remove the virtual host '${name}': ${obstacle}`)

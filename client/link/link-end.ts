@@ -163,7 +163,7 @@ export class LinkEnd {
 
   async #query<Kind extends QueryKind>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     try {
-      return await this.session.requests.query(what, { name: this.#name, ...fields }, { signal: this.#signal })
+      return await this.session.queries.ask(what, { name: this.#name, ...fields }, { signal: this.#signal })
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause
       throw new MeshError(cause.code, `at the ${this.#role}: ${cause.message}`, { cause })

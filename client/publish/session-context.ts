@@ -34,6 +34,8 @@ export interface SessionContext {
    * time at which the flush was first scheduled, milliseconds.
    */
   scheduleFlush(isUrgent?: boolean): number
+  /** Schedules the flush of a request or query that is about to be added. Returns the same as `scheduleFlush`. */
+  scheduleCall(): number
   sendNow(): void
   /** Call it after queuing a publish of this size. It may send the waiting calls before the end of the turn. */
   queued(bytes: number): void

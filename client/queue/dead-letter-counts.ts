@@ -9,7 +9,7 @@ import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
 import type { QueueFigures } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { readAllPages } from '../request/all-pages.ts'
+import { readAllPages } from '../connection/all-pages.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
@@ -30,7 +30,7 @@ export async function countDeadLetters(
   { origin, ...options }: DeadLetterCountOptions,
 ): Promise<LocatedDeadLetterCount[]> {
   const holders = session.machineVersion.isInForce(featureVersions.deadLetterQueues)
-    ? await session.requests.query('deadLetterQueues', { ...readFilter({ origin }), consistent: true }, options)
+    ? await session.queries.ask('deadLetterQueues', { ...readFilter({ origin }), consistent: true }, options)
     : await possibleHolders(session, options)
   const names = [...new Set([DEAD_LETTERS, ...holders.sort()])]
   const counts: LocatedDeadLetterCount[] = []
@@ -44,12 +44,12 @@ export async function countDeadLetters(
 }
 
 export async function deadLetterCountsIn(
-  { requests }: Session,
+  { queries }: Session,
   name: string,
   options: CallOptions,
 ): Promise<LocatedDeadLetterCount[]> {
   try {
-    const counts = await requests.query('deadLetters', { name, consistent: true }, options)
+    const counts = await queries.ask('deadLetters', { name, consistent: true }, options)
     return counts.map((count) => ({ ...count, deadLetterQueue: name }))
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
@@ -69,16 +69,16 @@ async function possibleHolders(session: Session, options: CallOptions): Promise<
 }
 
 /** Lists the queues that the user may see, or only those with ready messages if one response cannot hold them all. */
-async function listQueues({ requests }: Session, options: CallOptions): Promise<readonly QueueFigures[]> {
+async function listQueues({ queries }: Session, options: CallOptions): Promise<readonly QueueFigures[]> {
   try {
-    return await readAllPages((after) => requests.query('queues', { after, consistent: true }, options))
+    return await readAllPages((after) => queries.ask('queues', { after, consistent: true }, options))
   } catch (error) {
     if (!(error instanceof MeshError) || error.code !== 'LimitExceeded') throw error
   }
   const filled: QueueFigures[] = []
   for (let offset = 0; filled.length === offset; offset += PAGE_ROWS) {
     const page = { sort: 'ready', descending: true, offset, max: PAGE_ROWS }
-    const { queues } = await requests.query('queuePage', page, { signal: options.signal })
+    const { queues } = await queries.ask('queuePage', page, { signal: options.signal })
     filled.push(...queues.filter(({ ready }) => ready > 0))
   }
   return filled

@@ -87,14 +87,10 @@ export function readPublishId(id: unknown, prefix: string): PublishSearch | unde
 export async function messagesOfPublish(
   { id, from: start }: PublishSearch,
   signal: AbortSignal | undefined,
-  { requests }: Session,
+  { queries }: Session,
 ): Promise<FoundPublish['messages']> {
   for (let from = start; ;) {
-    const found = (await requests.query(
-      'find',
-      { publish: { id, from }, consistent: true },
-      { signal },
-    )) as FoundPublish
+    const found = (await queries.ask('find', { publish: { id, from }, consistent: true }, { signal })) as FoundPublish
     if (found.from === undefined) return found.messages
     from = found.from
   }
@@ -103,10 +99,10 @@ export async function messagesOfPublish(
 async function findCopies(
   message: MessageSearch,
   signal: AbortSignal | undefined,
-  { requests }: Session,
+  { queries }: Session,
 ): Promise<FoundMessage> {
   const query: FindQuery = async (fields) =>
-    (await requests.query('find', { message, ...fields, consistent: true }, { signal })) as FoundMessage
+    (await queries.ask('find', { message, ...fields, consistent: true }, { signal })) as FoundMessage
   let found = await findInQueues(query, message)
   const { streams = [] } = found
   for (const name of streams) {

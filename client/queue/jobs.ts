@@ -13,6 +13,7 @@ import type { Settings } from '../base/connect-options.ts'
 import { integer, positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
+import type { QueryOptions } from '../connection/queries.ts'
 import {
   causeOf,
   type FlowStatus,
@@ -24,7 +25,6 @@ import {
 } from '../message/flow-reads.ts'
 import type { Body } from '../message/message.ts'
 import { type StandardSchema, validateBody } from '../message/schema.ts'
-import type { QueryOptions } from '../request/requester.ts'
 import type { Session } from '../session.ts'
 import { readId, readPublishId } from './find.ts'
 import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
@@ -184,7 +184,7 @@ export class JobQueries {
   }
 
   #consistently(signal: AbortSignal | undefined): SendQuery {
-    return (what, fields) => this.#session.requests.query(what, { ...fields, consistent: true }, { signal })
+    return (what, fields) => this.#session.queries.ask(what, { ...fields, consistent: true }, { signal })
   }
 
   async #idOf(dedupId: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<string> {
@@ -239,10 +239,10 @@ export class JobQueries {
     fields: QueryRequest<Kind>,
     options: QueryOptions,
   ): Promise<QueryAnswer<Kind>> {
-    const { requests, settles } = this.#session
+    const { queries, settles } = this.#session
     const { idPrefix } = settles
     const query = { name: this.queue, consistent: true, ...fields }
-    const answer = await requests.query(what, query, options)
+    const answer = await queries.ask(what, query, options)
     // Fail if the client has reconnected to another cluster. The answer could describe an unrelated job with the same
     // session and sequence number.
     if (settles.idPrefix !== idPrefix)

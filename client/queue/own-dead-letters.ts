@@ -41,7 +41,7 @@ export async function changeDeadLetters(
   const counts = await countDeadLetters(session, { origin: queue, signal })
   const holders = new Set(counts.filter(isFrom(queue, options)).map(({ deadLetterQueue }) => deadLetterQueue))
   // Without dead letters, report a wrong name or a missing permission. A deleted queue may still have dead letters.
-  if (holders.size === 0) await session.requests.query('queue', { name: queue, consistent: true }, { signal })
+  if (holders.size === 0) await session.queries.ask('queue', { name: queue, consistent: true }, { signal })
   let count = 0
   for (const holder of holders) {
     try {
@@ -62,7 +62,7 @@ async function warnOfOwn(call: string, queue: string, options: Options, session:
   if (queue === DEAD_LETTERS) return
   const { signal } = options
   try {
-    const { deadLetter } = await session.requests.query('queue', { name: queue, consistent: true }, { signal })
+    const { deadLetter } = await session.queries.ask('queue', { name: queue, consistent: true }, { signal })
     for (const holder of new Set([typeof deadLetter === 'string' ? deadLetter : DEAD_LETTERS, DEAD_LETTERS])) {
       if (holder === queue || !(await deadLetterCountsIn(session, holder, { signal })).some(isFrom(queue, options)))
         continue

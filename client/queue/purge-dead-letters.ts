@@ -33,7 +33,7 @@ async function purgeIn(
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
-  const counts = await session.requests.query('deadLetters', { name: queue, consistent: true }, { signal })
+  const counts = await session.queries.ask('deadLetters', { name: queue, consistent: true }, { signal })
   // If the caller names an origin queue, send a purge command even if no dead letters from that queue are visible. The
   // cluster can then report a missing permission.
   const byOrigin = new Map<string, number>(filter.origin === undefined ? [] : [[filter.origin, 0]])

@@ -290,7 +290,7 @@ export class Queue<
     checkQueueName(this.name)
     const signal = rejectUnknown('stats', options, STATS_OPTIONS)
     const consistent = flag('consistent', options?.consistent, false)
-    return await this.#session.requests.query('queue', { name: this.name, consistent }, { signal })
+    return await this.#session.queries.ask('queue', { name: this.name, consistent }, { signal })
   }
 
   /**
@@ -447,7 +447,7 @@ export class Queue<
   async consumers(options?: CallOptions): Promise<QueueConsumer[]> {
     checkQueueName(this.name)
     const query = { name: this.name, max: CONSUMERS_MAX }
-    return await this.#session.requests.query('consumers', query, {
+    return await this.#session.queries.ask('consumers', query, {
       signal: rejectUnknown('consumers', options),
     })
   }
@@ -527,7 +527,7 @@ export class Queue<
     signal: AbortSignal | undefined,
   ): Promise<QueryAnswer<Kind>> {
     checkQueueName(this.name)
-    return await this.#session.requests.query(what, { ...fields, name: this.name, consistent: true }, { signal })
+    return await this.#session.queries.ask(what, { ...fields, name: this.name, consistent: true }, { signal })
   }
 
   async #bind(pattern: string, options: CallOptions | undefined): Promise<void> {

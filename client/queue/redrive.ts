@@ -201,11 +201,11 @@ function resultOf(progress: RedriveStats | undefined, moved: number): number {
 /** Polls the queue's redrives. Returns undefined after a retryable error, since the redrive continues regardless. */
 async function poll(
   queue: string,
-  { requests }: Session,
+  { queries }: Session,
   signal: AbortSignal | undefined,
 ): Promise<readonly RedriveStats[] | undefined> {
   try {
-    const stats = await requests.query('queue', { name: queue, consistent: true }, { signal })
+    const stats = await queries.ask('queue', { name: queue, consistent: true }, { signal })
     return stats.redrives ?? []
   } catch (error) {
     if (error instanceof MeshError && error.retryable) return undefined

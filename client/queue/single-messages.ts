@@ -147,9 +147,9 @@ export class SingleMessageCall {
    * large flow. The removal continues even if this client cannot poll its progress.
    */
   async #finishCancellation(parent: QueuedMessage, abortsRunning: boolean): Promise<void> {
-    const { requests, settles, clock } = this.#session
+    const { queries, settles, clock } = this.#session
     const signal = this.#signal
-    const send: SendQuery = (what, fields) => requests.query(what, { ...fields, consistent: true }, { signal })
+    const send: SendQuery = (what, fields) => queries.ask(what, { ...fields, consistent: true }, { signal })
     const job = { ...idOf(parent), queue: this.#queue, idPrefix: settles.idPrefix }
     try {
       // To query the flow of a dead letter, the queue in which its job failed is needed. Try each queue in the
@@ -299,7 +299,7 @@ export class SingleMessageCall {
 
   #query<Kind extends 'list' | 'locate'>(what: Kind, fields: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
     const query = { ...fields, name: this.#queue, consistent: true }
-    return this.#session.requests.query(what, query, {
+    return this.#session.queries.ask(what, query, {
       signal: this.#signal,
       timeoutMsMax: this.#queryMsMax,
     })

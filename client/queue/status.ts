@@ -55,7 +55,7 @@ export async function statusOf(
   if (queued !== undefined && queued.state !== 'in-flight') return queuedStatus(queued)
 
   // A client that may only follow its own jobs does not see the queue's settings.
-  const stats = await session.requests.query('queue', { name, consistent: true }, { signal }).catch(unless('Forbidden'))
+  const stats = await session.queries.ask('queue', { name, consistent: true }, { signal }).catch(unless('Forbidden'))
   const result = () => jobs.get(queued?.id ?? selector, { signal })
   const job = stats === undefined ? await result().catch(unless('Precondition')) : stats.results && (await result())
   if (job) return jobStatus(job)

@@ -114,7 +114,7 @@ export class RawClient {
     const deadlineMs = clock.now() + commandTimeoutMs
     for (;;) {
       try {
-        return await this.#session.requests.query(what, fields)
+        return await this.#session.queries.ask(what, fields)
       } catch (error) {
         if (!(error instanceof MeshError) || error.code !== 'Overloaded' || clock.now() >= deadlineMs) throw error
       }

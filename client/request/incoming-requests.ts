@@ -25,9 +25,9 @@ import { isThenable } from '../base/timeouts.ts'
 import { ReceivedRequest } from '../message/request-reply-message.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import { traceOf } from '../tracing/trace-context.ts'
+import { ChunkSender, SLICE_MS } from './chunk-sender.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
 import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
-import { SLICE_MS, StreamSender } from './stream-sender.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
 export const OPEN_MAX = 16_384
@@ -102,7 +102,7 @@ export class IncomingRequests {
   }
 
   #addStream(request: OpenRequest, windowBytes: number, nowMs: number): void {
-    request.stream = new StreamSender(windowBytes, this.#context.clock, (isUrgent) => {
+    request.stream = new ChunkSender(windowBytes, this.#context.clock, (isUrgent) => {
       if (this.#unflushed.size === 0) this.#context.scheduleFlush(false)
       this.#unflushed.add(request)
       if (isUrgent) this.#context.sendNow()
@@ -343,7 +343,7 @@ export class IncomingRequests {
 }
 
 /** Runs the handler of a request for a stream. An answer that is no stream becomes the only chunk. */
-async function produce({ responder, message }: OpenRequest, stream: StreamSender): Promise<void> {
+async function produce({ responder, message }: OpenRequest, stream: ChunkSender): Promise<void> {
   const answer = await responder.handler(message)
   const iterator = isStreamed(answer) ? iteratorOf(answer) : [answer].values()
   const { correlationId } = message

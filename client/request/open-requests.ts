@@ -2,15 +2,15 @@
 import type { MeshError } from '../../wire/errors.ts'
 import type { ParentRequest, Task } from '../base/handler-context.ts'
 import type { ReceivedRequest } from '../message/request-reply-message.ts'
-import type { Admission, Queued } from './admission.ts'
+import type { AdmissionQueue, Queued } from './admission-queue.ts'
+import type { ChunkSender } from './chunk-sender.ts'
 import type { RequestHandler } from './reply.ts'
-import type { StreamSender } from './stream-sender.ts'
 
 /** A responder, as far as its requests need it. */
 export interface Served {
   readonly pattern: string
   readonly handler: RequestHandler
-  readonly admission: Admission<OpenRequest>
+  readonly admission: AdmissionQueue<OpenRequest>
 }
 
 export class OpenRequest implements ParentRequest, Queued {
@@ -26,7 +26,7 @@ export class OpenRequest implements ParentRequest, Queued {
   running = 0
   /** Set once the handler has begun. */
   task: Task | undefined
-  stream: StreamSender | undefined
+  stream: ChunkSender | undefined
   cancelledBy: MeshError | undefined
   /** The request's index among the open ones, so that it can be removed without a search. -1 once it has ended. */
   at = -1

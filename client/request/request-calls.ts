@@ -3,13 +3,14 @@ import { featureVersions } from '../../wire/features.ts'
 import type { ListenerRow, ResponderInfo } from '../../wire/model/management/services.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { callersTrace } from '../base/handler-context.ts'
+import type { Queries } from '../connection/queries.ts'
 import type { Message } from '../message/message.ts'
 import { awaitValidation } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import { checkEach, validAnswer } from './answer-schema.ts'
+import { ChunkReceiver } from './chunk-receiver.ts'
 import type { PreparedRequest, Requester, RequestOptions } from './requester.ts'
-import { StreamReceiver } from './stream-receiver.ts'
 
 /** How one responder has answered `requestAll`, in the form of `Promise.allSettled`. A `reason` is a `MeshError`. */
 export type ResponderResult<T = unknown> = PromiseSettledResult<Message<T>> & {
@@ -20,17 +21,19 @@ export type ResponderResult<T = unknown> = PromiseSettledResult<Message<T>> & {
 export class RequestCalls {
   readonly #context: SessionContext
   readonly #requester: Requester
+  readonly #queries: Queries
   readonly #timeoutMs: number
 
-  constructor(context: SessionContext, requester: Requester, timeoutMs: number) {
+  constructor(context: SessionContext, requester: Requester, queries: Queries, timeoutMs: number) {
     this.#context = context
     this.#requester = requester
+    this.#queries = queries
     this.#timeoutMs = timeoutMs
   }
 
   stream(topic: Topic, body: unknown, options: RequestOptions | undefined): AsyncIterableIterator<Message> {
     const signal = options ? options.signal : undefined
-    const stream: StreamReceiver = new StreamReceiver(topic.name, signal, () =>
+    const stream: ChunkReceiver = new ChunkReceiver(topic.name, signal, () =>
       this.#call('requestStream', topic, body, options, async (request, leftMs) => {
         if (!stream.isOver) await this.#requester.send(request, leftMs, 0, stream)
       }),
@@ -75,7 +78,7 @@ export class RequestCalls {
 
   /** The read is linearizable, so the list has every responder whose `respond` has resolved. */
   #listeners(name: string, timeoutMsMax: number, signal: AbortSignal | undefined): Promise<ListenerRow[]> {
-    return this.#requester.query('responders', { name, consistent: true }, { timeoutMsMax, signal })
+    return this.#queries.ask('responders', { name, consistent: true }, { timeoutMsMax, signal })
   }
 
   #untilSupported(what: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {

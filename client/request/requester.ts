@@ -1,19 +1,11 @@
 /**
- * Tracks pending requests and queries. Each gets one response, or fails at its deadline. The requests of one event-loop
- * turn are batched.
+ * Tracks pending requests. Each gets one reply, or fails at its deadline. The requests of one event-loop turn are
+ * batched.
  */
 
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import {
-  type Answer,
-  isLongPoll,
-  type Query,
-  type QueryAnswer,
-  type QueryKind,
-  type QueryRequest,
-} from '../../wire/frames/queries.ts'
 import {
   Ending,
   type Feedback,
@@ -22,14 +14,13 @@ import {
   type RequestItem,
 } from '../../wire/frames/requests.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
-import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
 import { Deadlines } from '../base/deadlines.ts'
-import { meshErrorOf, unencodable } from '../base/errors.ts'
+import { meshErrorOf } from '../base/errors.ts'
 import { callersRequest, callersTrace, type ParentRequest } from '../base/handler-context.ts'
 import { flag, positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
@@ -41,8 +32,8 @@ import { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { awaitValidation, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import { TopicCheckCache } from '../publish/topic-check-cache.ts'
-import { OpenStreams } from './open-streams.ts'
-import type { StreamReceiver } from './stream-receiver.ts'
+import type { ChunkReceiver } from './chunk-receiver.ts'
+import { StreamedReplies } from './streamed-replies.ts'
 
 /** The maximum number of pending requests. A node has the same limit for each session. */
 const REQUESTS_MAX = 65_536
@@ -57,11 +48,6 @@ const UNSENT_OVER_MAX = 1024
  * long burst needs few writes.
  */
 const EARLY_REQUESTS = 16
-/**
- * The maximum number of queries in flight, not counting long polls. Further queries wait in the client. The node's own
- * limit is twice as high, but also counts the queries that the client has stopped waiting for.
- */
-const OPEN_QUERIES_MAX = 512
 
 /** Options of `client.request`, `requestStream` and `requestAll`. An unknown option or an invalid value fails with `Validation`. */
 export interface RequestOptions {
@@ -110,21 +96,12 @@ export interface PreparedRequest {
   readonly validation: Promise<ValidationResult> | undefined
 }
 
-export interface QueryOptions {
-  readonly timeoutMsMax?: number | undefined
-  /** Is added to the client's `requestTimeoutMs`, for a long poll that outlasts it. */
-  readonly extraMs?: number
-  readonly signal?: AbortSignal | undefined
-}
-
 interface Waiting {
-  /** The topic of a request, or the description of a query. */
-  readonly subject: string
-  readonly isQuery: boolean
+  readonly topic: string
   /** Infinity while the application does not wait for a stream's next chunk. */
   deadlineMs: number
   isSent: boolean
-  stream: StreamReceiver | undefined
+  stream: ChunkReceiver | undefined
   /** Stops watching the signal and the parent request. */
   unwatch: (() => void) | undefined
   readonly resolve: (value: never) => void
@@ -136,18 +113,13 @@ export class Requester {
   readonly #deadlines: Deadlines
   readonly #topics = new TopicCheckCache(checkTopic)
   readonly #waiting = new SequenceMap<Waiting>()
-  /** The queries that have no response yet, by id. They are read-only, so they are resent on each new attachment. */
-  readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
   /** Once this many requests are unsent, they are flushed without waiting for the end of the event-loop turn. */
   #earlyCount = EARLY_REQUESTS
-  #unsentQueries: Query[] = []
-  /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
-  readonly #openQueries = new Set<number>()
   /** Cancellations and credit for requests that were sent. */
   #unsentFeedback: FeedbackItem[] = []
-  readonly #streams: OpenStreams
-  /** True while the client is leaving a stopping node. New requests and queries then wait for the next attachment. */
+  readonly #streams: StreamedReplies
+  /** True while the client is leaving a stopping node. New requests then wait for the next attachment. */
   #isHeld = false
   #onDrained: (() => void)[] = []
   #lastNumber = 0
@@ -157,10 +129,14 @@ export class Requester {
     this.#timeoutMs = timeoutMs
     this.#context = context
     this.#deadlines = new Deadlines(context.clock, (nowMs) => this.#expire(nowMs))
-    this.#streams = new OpenStreams(context.clock, (number, credit) => this.#sendFeedback(number, credit))
+    this.#streams = new StreamedReplies(context.clock, (number, credit) => this.#sendFeedback(number, credit))
   }
 
-  /** The number of pending calls, and of streams whose credit is being repeated. */
+  get pending(): number {
+    return this.#waiting.size
+  }
+
+  /** The number of pending requests, and of streams whose credit is being repeated. */
   get open(): number {
     return this.#waiting.size + this.#streams.size
   }
@@ -217,7 +193,7 @@ export class Requester {
    * Sends a request to any responder, or only to `listener`. With a `stream`, the promise settles when that has ended,
    * and has no value.
    */
-  send(request: PreparedRequest, leftMs: number, listener = 0, stream?: StreamReceiver): Promise<Message> {
+  send(request: PreparedRequest, leftMs: number, listener = 0, stream?: ChunkReceiver): Promise<Message> {
     const { topic, message, signal, parent } = request
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (this.#waiting.size >= REQUESTS_MAX) {
@@ -229,7 +205,7 @@ export class Requester {
       return Promise.reject(parentEnded(parent, 'not-applied'))
     }
     const number = ++this.#lastNumber
-    const replied = this.#wait<Message>(number, topic, false, timeoutMs, signal, parent)
+    const replied = this.#wait(number, topic, timeoutMs, signal, parent)
     const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request.timeoutMs)
     const row = [number, topic, timeoutMs, message] as const
     this.#pushUnsent(windowBytes + listener === 0 ? row : [...row, windowBytes, listener])
@@ -238,7 +214,7 @@ export class Requester {
   }
 
   /** Connects a stream with its pending request. Returns its first window. */
-  #open(number: number, stream: StreamReceiver, timeoutMs: number): number {
+  #open(number: number, stream: ChunkReceiver, timeoutMs: number): number {
     const waiting = this.#waiting.get(number)!
     waiting.stream = stream
     return this.#streams.add(number, stream, {
@@ -260,47 +236,8 @@ export class Requester {
     this.#earlyCount = 2 * count
   }
 
-  query<Kind extends QueryKind>(
-    what: Kind,
-    options: QueryRequest<Kind>,
-    { timeoutMsMax = Number.POSITIVE_INFINITY, extraMs = 0, signal }: QueryOptions = {},
-  ): Promise<QueryAnswer<Kind>> {
-    if (this.#closed !== undefined) return Promise.reject(this.#closed)
-    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
-    const query: Query = { id: ++this.#lastNumber, what, ...options }
-    this.#queries.set(query.id, query)
-    this.#unsentQueries.push(query)
-    const name = options.name === undefined ? '' : ` '${options.name}'`
-    const timeoutMs = Math.min(this.#timeoutMs + extraMs, timeoutMsMax)
-    return this.#wait<QueryAnswer<Kind>>(query.id, `query of ${what}${name}`, true, timeoutMs, signal, undefined)
-  }
-
   /** Only allowed while attached. */
-  flushQueries(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
-    if (this.#isHeld || this.#unsentQueries.length === 0) return
-    const queries = this.#unsentQueries
-    this.#unsentQueries = []
-    for (const query of queries) {
-      const waiting = this.#waiting.get(query.id)
-      if (waiting === undefined) continue
-      const isCounted = !isLongPoll(query)
-      const isFull = isCounted && this.#openQueries.size >= OPEN_QUERIES_MAX
-      const isPaced = !isFull && query.what !== 'renewLogin' && pacer?.admits(1, 0) === false
-      // Mark the query as sent even if the limit on open queries delays it. At its deadline it then fails with a
-      // timeout, and not with a connection error.
-      waiting.isSent ||= !isPaced
-      if (isFull || isPaced) {
-        this.#unsentQueries.push(query)
-        continue
-      }
-      if (isCounted) this.#openQueries.add(query.id)
-      const frame = this.#encodeQuery(query)
-      if (frame !== undefined) send(frame)
-    }
-  }
-
-  /** Only allowed while attached. */
-  flushRequests(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
+  flush(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
     this.#earlyCount = EARLY_REQUESTS
     // Feedback is not held back, since a stream that the client waits for needs its credit.
     if (this.#unsentFeedback.length > 0) {
@@ -336,31 +273,18 @@ export class Requester {
     for (const rows of splitIntoFrames(pending, requestBytes)) send(encodeRowFrame(FrameKind.request, rows))
   }
 
-  #encodeQuery(query: Query): Uint8Array | undefined {
-    try {
-      return encodeSessionFrame(FrameKind.query, query)
-    } catch (cause) {
-      return void this.#reject(query.id, unencodable(`query of ${query.what}`, cause))
-    }
-  }
-
-  /** Holds back new requests and queries until the next attachment, because the connected node is stopping. */
+  /** Holds back new requests until the next attachment, because the connected node is stopping. */
   hold(): void {
     this.#isHeld = true
   }
 
-  /**
-   * Resolves when no request that was sent still waits for its reply. Queries do not count, since they are sent again
-   * anyway.
-   */
+  /** Resolves when no request that was sent still waits for its reply. */
   async drained(): Promise<void> {
     if (this.#awaitsReply()) await new Promise<void>((resolve) => this.#onDrained.push(resolve))
   }
 
   attached(): void {
     this.#isHeld = false
-    this.#openQueries.clear()
-    this.#unsentQueries = [...this.#queries.values()]
     this.#streams.sendCredit()
   }
 
@@ -384,8 +308,8 @@ export class Requester {
     }
   }
 
-  #resolve(number: number, { subject, resolve }: Waiting, bytes: Uint8Array, wallMs: number): void {
-    const reply = new RequestReplyMessage({ id: `reply-${number}`, topic: subject, wallMs, bytes })
+  #resolve(number: number, { topic, resolve }: Waiting, bytes: Uint8Array, wallMs: number): void {
+    const reply = new RequestReplyMessage({ id: `reply-${number}`, topic, wallMs, bytes })
     const { problem } = reply
     if (problem !== undefined) {
       return this.#reject(number, new MeshError('Protocol', problem.message, { outcome: 'applied', cause: problem }))
@@ -394,23 +318,10 @@ export class Requester {
     resolve(reply as never)
   }
 
-  answered({ id, code, message, value }: Answer): void {
-    if (code === undefined) this.#take(id)?.resolve(value as never)
-    else if (code === 'Protocol' && message?.startsWith('there is no query '))
-      this.#reject(id, new MeshError('Unsupported', `${message} in the release of this node: upgrade the node`))
-    else this.#reject(id, meshErrorOf(code, message))
-  }
-
   /** Fails the requests that were sent in the lost session, because their replies cannot reach a new session. */
   sessionLost(error: MeshError): void {
     this.#unsentFeedback = []
-    for (const [number, { isSent, isQuery }] of this.#waiting.entries())
-      if (isSent && !isQuery) this.#reject(number, error)
-  }
-
-  failQueries(error: MeshError): void {
-    this.#unsentQueries = []
-    for (const number of [...this.#queries.keys()]) this.#reject(number, error)
+    for (const [number, { isSent }] of this.#waiting.entries()) if (isSent) this.#reject(number, error)
   }
 
   close(error: (isSent: boolean) => MeshError): void {
@@ -427,21 +338,18 @@ export class Requester {
     this.#unsentRequests.push(row)
   }
 
-  #wait<T>(
+  #wait(
     number: number,
-    subject: string,
-    isQuery: boolean,
+    topic: string,
     timeoutMs: number,
     signal: AbortSignal | undefined,
     parent: ParentRequest | undefined,
-  ): Promise<T> {
-    // If no other request or query is pending, more are unlikely to follow in this event-loop turn. So send this one
-    // early, instead of waiting until the end of the turn to batch it.
-    const deadlineMs = this.#context.scheduleFlush(this.#waiting.size === 0) + timeoutMs
+  ): Promise<Message> {
+    const deadlineMs = this.#context.scheduleCall() + timeoutMs
     this.#deadlines.add(deadlineMs)
     const unwatch = signal === undefined && parent === undefined ? undefined : this.#watch(number, signal, parent)
-    return new Promise<T>((resolve) => {
-      this.#waiting.set(number, { subject, isQuery, deadlineMs, isSent: false, stream: undefined, unwatch, resolve })
+    return new Promise((resolve) => {
+      this.#waiting.set(number, { topic, deadlineMs, isSent: false, stream: undefined, unwatch, resolve })
     })
   }
 
@@ -458,9 +366,8 @@ export class Requester {
   #cancel(number: number, errorOf: (outcome: 'unknown' | 'not-applied') => MeshError): void {
     const waiting = this.#waiting.get(number)
     if (waiting === undefined) return
-    const mayApply = waiting.isSent && !waiting.isQuery
-    const error = errorOf(mayApply ? 'unknown' : 'not-applied')
-    if (mayApply) this.#sendFeedback(number, [error.code === 'Timeout' ? Ending.timedOut : Ending.aborted])
+    const error = errorOf(waiting.isSent ? 'unknown' : 'not-applied')
+    if (waiting.isSent) this.#sendFeedback(number, [error.code === 'Timeout' ? Ending.timedOut : Ending.aborted])
     this.#reject(number, error)
   }
 
@@ -483,14 +390,12 @@ export class Requester {
     if (waiting === undefined) return undefined
     waiting.unwatch?.()
     if (waiting.stream !== undefined) this.#streams.delete(number)
-    const wasOpen = waiting.isQuery && this.#queries.delete(number) && this.#openQueries.delete(number)
-    if (wasOpen && this.#unsentQueries.length > 0) this.#context.scheduleFlush(false)
     if (this.#onDrained.length > 0 && !this.#awaitsReply()) for (const notify of this.#onDrained.splice(0)) notify()
     return waiting
   }
 
   #awaitsReply(): boolean {
-    return this.#waiting.some((_, { isSent, isQuery }) => isSent && !isQuery)
+    return this.#waiting.some((_, { isSent }) => isSent)
   }
 
   #notSent(waiting: Waiting): MeshError {
@@ -515,8 +420,8 @@ export class Requester {
   }
 }
 
-function describe({ subject, isQuery }: Waiting): string {
-  return isQuery ? subject : `request to '${subject}'`
+function describe({ topic }: Waiting): string {
+  return `request to '${topic}'`
 }
 
 function parentEnded({ cancelledBy }: ParentRequest, outcome: 'unknown' | 'not-applied'): MeshError {

@@ -19,7 +19,7 @@ import type { Topic } from '../message/topic.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import type { CloseOptions, Subscription } from '../subscribe/subscription.ts'
-import { Admission } from './admission.ts'
+import { AdmissionQueue } from './admission-queue.ts'
 import { withValidAnswer } from './answer-schema.ts'
 import { IncomingRequests, OPEN_MAX } from './incoming-requests.ts'
 import type { OpenRequest, Served } from './open-requests.ts'
@@ -205,7 +205,7 @@ function validating(schema: StandardSchema, handler: RequestHandler): RequestHan
 class Responder implements Subscription, Served {
   readonly pattern: string
   readonly handler: RequestHandler
-  readonly admission: Admission<OpenRequest>
+  readonly admission: AdmissionQueue<OpenRequest>
   readonly outcome = new ClosedPromise()
   readonly #responders: Responders
   /** The number under which the cluster has registered this responder; undefined while it is not registered. */
@@ -222,7 +222,7 @@ class Responder implements Subscription, Served {
     responders: Responders,
     clock: Clock,
   ) {
-    this.admission = new Admission(concurrency)
+    this.admission = new AdmissionQueue(concurrency)
     this.pattern = pattern
     this.handler = handler
     this.#responders = responders

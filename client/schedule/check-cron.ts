@@ -12,14 +12,14 @@ const SHORT_IANA_NAMES = 'CET EET EST GMT HST MET MST PRC ROC ROK UCT UTC WET'.s
 
 /** Rejects with MeshError Validation. A schedule that has an abbreviation as its time zone already may keep it. */
 export async function checkCron(
-  { requests }: Session,
+  { queries }: Session,
   { schedule: name, cron, timeZone }: Pick<ScheduleDefinition, 'schedule' | 'cron' | 'timeZone'>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
   if (cron === undefined) return
-  await requests.query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
+  await queries.ask('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
   if (timeZone?.length !== 3 || SHORT_IANA_NAMES.includes(timeZone.toUpperCase())) return
-  const { schedules } = await requests.query('schedules', { name, consistent: true }, { signal })
+  const { schedules } = await queries.ask('schedules', { name, consistent: true }, { signal })
   if (schedules[0]?.timeZone === timeZone) return
   const advice = "name a place, such as 'Europe/London' or 'America/Los_Angeles'"
   throw new MeshError('Validation', `the time zone '${timeZone}' is an ambiguous abbreviation: ${advice}`)

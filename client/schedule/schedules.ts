@@ -60,12 +60,12 @@ export class Schedules {
   }
 
   async #list(fields: QueryRequest<'schedules'>, signal: Signal): Promise<Schedule[]> {
-    const { requests, settles } = this.#session
+    const { queries, settles } = this.#session
     const all: Schedule[] = []
     let after: string | undefined
     do {
       const query = { ...fields, ...defined({ after }), consistent: true }
-      const page = await requests.query('schedules', query, { signal })
+      const page = await queries.ask('schedules', query, { signal })
       for (const info of page.schedules) all.push(scheduleOf(info, settles.idPrefix))
       after = page.next
     } while (after !== undefined)

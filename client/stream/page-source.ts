@@ -181,13 +181,13 @@ export class PageSource {
    * readers fail after `requestTimeoutMs`, or later if they may be waiting for the bucket.
    */
   async #query<Kind extends QueryKind>(what: Kind, query: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
-    const { requests, clock } = this.#session
+    const { queries, clock } = this.#session
     const signal = this.#signal
     const timeoutMs = this.#settings.requestTimeoutMs * (this.#isOffloaded ? BUCKET_TIMEOUT_FACTOR : 1)
     const deadlineMs = this.#read.follow ? Number.POSITIVE_INFINITY : clock.now() + timeoutMs
     for (;;) {
       try {
-        return await requests.query(what, { name: this.#name, ...query }, { signal })
+        return await queries.ask(what, { name: this.#name, ...query }, { signal })
       } catch (error) {
         if (!(error instanceof MeshError && error.retryable) || clock.now() >= deadlineMs) throw error
       }

@@ -57,6 +57,6 @@ export class StreamCalls {
     signal: AbortSignal | undefined,
   ): Promise<QueryAnswer<Kind>> {
     this.#checkName(this.name)
-    return await this.#session.requests.query(what, { name: this.name, ...query }, { signal })
+    return await this.#session.queries.ask(what, { name: this.name, ...query }, { signal })
   }
 }

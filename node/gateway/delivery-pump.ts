@@ -41,7 +41,7 @@ export interface PumpOptions {
 /** The unsent deliveries of one consumer. The outbox is deleted when it becomes empty. */
 interface Outbox {
   readonly consumer: number
-  readonly lane: Lane
+  readonly ordering: OrderingGroup
   readonly effects: Deliver[]
   /** How many deliveries of `effects[0]` were sent already. One effect may take several frames. */
   sent: number
@@ -54,8 +54,8 @@ interface Outbox {
   readonly removed: RemovedNotice[]
 }
 
-/** The order in which one consumer, or the subscriptions on one queue, get their effects. */
-interface Lane {
+/** The consumers whose deliveries are sent in one order: a single consumer, or all subscriptions on one queue. */
+interface OrderingGroup {
   /** The consumer, or the queue's name. */
   readonly key: number | string
   /** The outbox of each unsent effect. */
@@ -85,7 +85,7 @@ export class DeliveryPump {
   readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
-  readonly #lanes = new Map<Lane['key'], Lane>()
+  readonly #orderingGroups = new Map<OrderingGroup['key'], OrderingGroup>()
   /** The consumers that can be sent their next frame, in round-robin order. The others wait for a log read or their turn. */
   #ready: Outbox[] = []
   /** The indexes of log entries that held errors of dead letters, and that no node has any more. */
@@ -108,8 +108,8 @@ export class DeliveryPump {
   push(effect: Deliver): void {
     const outbox = this.#outboxes.get(effect.consumer) ?? this.#addOutbox(effect)
     outbox.effects.push(effect)
-    outbox.lane.turns.push(outbox)
-    if (outbox.lane.turns.size > 1) return
+    outbox.ordering.turns.push(outbox)
+    if (outbox.ordering.turns.size > 1) return
     this.#ready.push(outbox)
     this.#pump()
   }
@@ -127,7 +127,7 @@ export class DeliveryPump {
     const outbox = this.#outboxes.get(consumer)
     if (outbox === undefined) return
     this.#outboxes.delete(consumer)
-    const { turns } = outbox.lane
+    const { turns } = outbox.ordering
     const hadTurn = turns.first === outbox
     turns.retain((each) => each !== outbox)
     if (!hadTurn) return
@@ -139,24 +139,24 @@ export class DeliveryPump {
   /** Drops all unsent deliveries. Called after a checkpoint is installed, when all in-flight ones are pushed again. */
   clear(): void {
     this.#outboxes.clear()
-    this.#lanes.clear()
+    this.#orderingGroups.clear()
     this.#ready = []
   }
 
-  #addOutbox({ consumer, sharedQueue }: Deliver): Outbox {
-    const key = sharedQueue ?? consumer
-    const lane = this.#lanes.get(key) ?? { key, turns: new Deque() }
-    const outbox: Outbox = { consumer, lane, effects: [], sent: 0, errors: new Map(), removed: [] }
-    this.#lanes.set(key, lane)
+  #addOutbox({ consumer, subscriptionQueue }: Deliver): Outbox {
+    const key = subscriptionQueue ?? consumer
+    const ordering = this.#orderingGroups.get(key) ?? { key, turns: new Deque() }
+    const outbox: Outbox = { consumer, ordering, effects: [], sent: 0, errors: new Map(), removed: [] }
+    this.#orderingGroups.set(key, ordering)
     this.#outboxes.set(consumer, outbox)
     return outbox
   }
 
-  /** Schedules the next frame of the outbox's lane, and deletes what has become empty. */
-  #passTurn({ consumer, lane, effects }: Outbox): void {
+  /** Schedules the next frame of the outbox's ordering group, and deletes what has become empty. */
+  #passTurn({ consumer, ordering, effects }: Outbox): void {
     if (effects.length === 0) this.#outboxes.delete(consumer)
-    const next = lane.turns.first
-    if (next === undefined) this.#lanes.delete(lane.key)
+    const next = ordering.turns.first
+    if (next === undefined) this.#orderingGroups.delete(ordering.key)
     else this.#ready.push(next)
   }
 
@@ -261,7 +261,7 @@ export class DeliveryPump {
     const { indexes } = outbox.effects[0]!
     if (row >= indexes.length) {
       outbox.effects.shift()
-      outbox.lane.turns.shift()
+      outbox.ordering.turns.shift()
       outbox.sent = 0
     }
     if (outbox.removed.length > 0) for (const notice of outbox.removed.splice(0)) this.removed(notice)

@@ -6,10 +6,7 @@
  * A request goes to a second responder only if the first one has not received it. The first responder's node reports
  * that (`unseen`) before it delivers the request to a client, never after.
  *
- * Sessions may move while requests are pending. Epochs show which of two nodes knows the later attachment: the node
- * that is behind holds the request until it has caught up, and the node that is ahead forwards it. When a requester
- * moves, its pending requests move with it (`waits`). A reply that arrives first by another route is parked until they
- * arrive. Items for a node without a connection are held until the connection is up (missing-peers.ts).
+ * Sessions may move to another node while requests are pending (session-moves.ts).
  *
  * The requester gets NoResponders only after a ReadIndex barrier and a second lookup, since the replica may be behind.
  * If a responder has just disconnected or temporarily rejects the request, the request is retried for a short while
@@ -31,7 +28,6 @@ import {
   readFeedback,
   STREAM_SILENCE_MS,
 } from '../../wire/frames/requests.ts'
-import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { Outcome, type RequestMetrics } from '../../wire/model/management/request-counts.ts'
 import type { ListenerRow } from '../../wire/model/management/services.ts'
@@ -40,15 +36,14 @@ import { missingPermission } from '../../wire/model/permissions/refusals.ts'
 import { every } from '../base/clock.ts'
 import type { ClientSession, RequestHandler } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import { type Attachment, type Effect, entryIndexOf } from '../machine/index.ts'
+import type { Attachment, Effect } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { RequestInbox } from '../peers/ports.ts'
 import type { PeerNote, PeerReply, PeerRequest, WaitsNote } from '../peers/request-codec.ts'
 import type { SessionWatcher } from '../replica/ports.ts'
 import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
-import { MissingPeers } from './missing-peers.ts'
-import { Outgoing, requestBytes, type UnsentHandler } from './outgoing.ts'
+import { Outgoing, type UnsentHandler } from './outgoing.ts'
 import { ParkedReplies } from './parked-replies.ts'
 import { RequestStats } from './request-stats.ts'
 import { writeToken } from './request-token.ts'
@@ -56,6 +51,7 @@ import { listResponders } from './responder-list.ts'
 import { ResponderPicker } from './responder-picker.ts'
 import { type ReplySender, Responders } from './responders.ts'
 import { RetryQueue } from './retry-queue.ts'
+import { SessionMoves } from './session-moves.ts'
 import { ShutdownHandover } from './shutdown-handover.ts'
 import { Waiting, WaitingRequests } from './waiting-requests.ts'
 
@@ -70,16 +66,6 @@ const SWEEP_MS = 1_000
  */
 const RESPONDER_WAIT_TIMEOUTS = 3
 const RESPONDER_WAIT_SHARE = 0.8
-/**
- * The longest time that a node holds a reply while the requester is unreachable or is moving to another node,
- * in peer timeouts.
- */
-const BETWEEN_NODES_TIMEOUTS = 10
-/**
- * How long after a requester has arrived its previous node may still hand its requests over, in peer timeouts, if that
- * node is no longer connected. A connected one may be slow, and gets `BETWEEN_NODES_TIMEOUTS`.
- */
-const HANDOVER_TIMEOUTS = 2
 /** A request fails with `Overloaded` once this many responders have declined it. */
 const DECLINES_MAX = 2
 
@@ -89,11 +75,6 @@ const outcomeOfEnding: Readonly<Record<Ending, Outcome>> = {
   [Ending.completed]: Outcome.answered,
   [Ending.failed]: Outcome.failed,
 }
-
-/**
- * A reply that cannot be forwarded yet. `untilMs` is its deadline on this node's clock, which retries do not extend.
- */
-type HeldReply = PeerReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
   readonly node: string
@@ -114,23 +95,13 @@ export interface RequestsOptions {
 export class Requests implements RequestHandler, RequestInbox, SessionWatcher, ReplySender, UnsentHandler {
   readonly stats: RequestStats
   readonly #options: RequestsOptions
-  readonly #betweenNodesMs: number
   readonly #waiting: WaitingRequests
   readonly #parked: ParkedReplies
   readonly #handover: ShutdownHandover
   readonly #picker: ResponderPicker
   readonly #absent: AbsentSessions
   readonly #retries: RetryQueue
-  readonly #missingPeers: MissingPeers
-  /**
-   * When each session was attached to this node, kept for `#betweenNodesMs`. In that time a reply may arrive before
-   * the session's previous node has handed over the request.
-   */
-  readonly #arrivedMs = new Map<number, number>()
-  /** The node from which each session was detached last, and when. It is kept as long. */
-  readonly #left = new Map<number, { readonly node: string; readonly atMs: number }>()
-  /** Since when each requester with pending requests has been detached. */
-  #detachedMs = new Map<number, number>()
+  readonly #moves: SessionMoves
   readonly #responders: Responders
   readonly #out: Outgoing
   readonly #endSweeps: () => void
@@ -141,7 +112,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { clock, gateway, replica, mesh, node, peerTimeoutMs } = options
     const { machine } = replica
     this.#options = options
-    this.#betweenNodesMs = BETWEEN_NODES_TIMEOUTS * peerTimeoutMs
     this.#waiting = new WaitingRequests(options.heapBudgetBytes)
     this.#parked = new ParkedReplies(clock)
     this.#handover = new ShutdownHandover({ clock, peerTimeoutMs, mesh })
@@ -166,9 +136,17 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       onGone: (sessions) => this.#respondersGone(sessions),
     })
     this.#retries = new RetryQueue(clock, (...held) => this.#retryHeld(...held))
-    const onConnected = (connected: string) => this.#catchUp(connected)
-    const leaveMs = 1.5 * peerTimeoutMs
-    this.#missingPeers = new MissingPeers({ clock, mesh, waitMs: this.#betweenNodesMs, leaveMs, onConnected })
+    this.#moves = new SessionMoves({
+      node,
+      clock,
+      peerTimeoutMs,
+      replica,
+      mesh,
+      waiting: this.#waiting,
+      parked: this.#parked,
+      out: this.#out,
+      requests: this,
+    })
     this.#endSweeps = every(clock, SWEEP_MS, () => this.#sweep(clock.now()))
   }
 
@@ -178,25 +156,15 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   #sweep(nowMs: number): void {
-    const detachedMs = this.#detachedMs
-    this.#detachedMs = new Map()
-    const isGone = (requester: number) => {
-      if (this.#options.replica.machine.sessions.get(requester)?.attachment !== undefined) return false
-      const sinceMs = detachedMs.get(requester) ?? nowMs
-      this.#detachedMs.set(requester, sinceMs)
-      return this.#isOver(requester) || nowMs - sinceMs >= this.#betweenNodesMs
-    }
+    const isGone = this.#moves.sweep(nowMs)
     this.#waiting.sweep(isGone, (requester, request, { windowBytes, heardMs, expiresMs }, hasGone) => {
       if (windowBytes === 0 && expiresMs <= nowMs) this.#feedback(requester, request, [Ending.timedOut])
       else if (hasGone || (windowBytes > 0 && nowMs - heardMs >= STREAM_SILENCE_MS)) {
         this.#feedback(requester, request, [Ending.aborted])
-        if (!this.#isOver(requester)) this.#lost(requester, request, 'the requester was away for too long')
+        if (!this.#moves.hasEnded(requester)) this.#lost(requester, request, 'the requester was away for too long')
       }
     })
     if (this.stats.sweep(nowMs)) this.#picker.forgetRotations()
-    for (const [session, atMs] of this.#arrivedMs)
-      if (nowMs - atMs >= this.#betweenNodesMs) this.#arrivedMs.delete(session)
-    for (const [session, { atMs }] of this.#left) if (nowMs - atMs >= this.#betweenNodesMs) this.#left.delete(session)
   }
 
   stop(): void {
@@ -204,7 +172,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#parked.stop()
     this.#absent.stop()
     this.#retries.stop()
-    this.#missingPeers.stop()
+    this.#moves.missingPeers.stop()
   }
 
   /**
@@ -213,8 +181,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    */
   async leave(nodes: readonly string[]): Promise<void> {
     this.#out.flush()
-    const missing = this.#missingPeers.nodes
-    if (missing.length > 0) await this.#missingPeers.connected()
+    const missing = this.#moves.missingPeers.nodes
+    if (missing.length > 0) await this.#moves.missingPeers.connected()
     const all = [...new Set([...nodes, ...missing])]
     await this.#handover.leave(all)
     // This node may have forwarded replies during the shutdown handover. Wait once more for the peers'
@@ -272,13 +240,11 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** The request has ended, or was lost with the requester's previous node, or that node is still handing it over. */
   #feedbackForUnknown(requester: number, request: number, feedback: Feedback): void {
-    const { clock, gateway, mesh, peerTimeoutMs } = this.#options
+    const { clock, gateway } = this.#options
     const park = (expiresMs: number, arrive: () => void) => {
       if (this.#parked.isHalfFree) this.#parked.hold(requester, { bytes: 0, expiresMs, arrive, expire: () => {} })
     }
-    const previous = this.#left.get(requester)?.node
-    const waitMs = previous && mesh.connected(previous) ? this.#betweenNodesMs : HANDOVER_TIMEOUTS * peerTimeoutMs
-    const expiresMs = (this.#arrivedMs.get(requester) ?? Number.NEGATIVE_INFINITY) + waitMs
+    const expiresMs = this.#moves.handoverEndMs(requester)
     if (expiresMs > clock.now()) return park(expiresMs, () => this.#feedback(requester, request, feedback))
     if (feedback[0] !== 0) return
     const problem = 'the stream was lost'
@@ -326,61 +292,25 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       } else if (note.type === 'feedback') this.#responders.relay(note)
       else if (note.type !== 'disk') this.#handover.receive(from, note, () => this.#out.flush())
     }
-    for (const requester of requesters) this.#tookOver(requester)
-  }
-
-  /**
-   * Called after a requester's pending requests were handed over to this node. Their replies may already be here, and
-   * the requester may have moved again.
-   */
-  #tookOver(requester: number): void {
-    const { replica, node } = this.#options
-    const at = replica.machine.sessions.get(requester)?.attachment
-    if (at?.node === node) return this.#parked.attached(at)
-    // Catch up with the log first, to learn whether the requester has left this node or is about to attach to it.
-    replica.barrier().then(
-      () => {
-        const to = replica.machine.sessions.get(requester)?.attachment
-        if (to !== undefined) this.#forward(to)
-      },
-      () => {},
-    )
+    for (const requester of requesters) this.#moves.tookOver(requester)
   }
 
   perform(effect: Effect): void {
     if (effect.type === 'attached') this.#attached(effect.to)
     else if (effect.type === 'detached') {
-      if (effect.reason === 'moved')
-        this.#left.set(effect.to.session, { node: effect.to.node, atMs: this.#options.clock.now() })
+      if (effect.reason === 'moved') this.#moves.left(effect.to)
       this.#absent.detached(effect.to.session, effect.reason === 'closed' || effect.reason === 'expired')
     }
   }
 
   #attached(to: Attachment): void {
     this.#absent.attached(to.session)
-    if (to.node === this.#options.node) this.#arrivedMs.set(to.session, this.#options.clock.now())
-    this.#forward(to)
-  }
-
-  /** Called when the connection to a node is up. */
-  #catchUp(node: string): void {
-    for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#forward(to)
-  }
-
-  #attachmentsOfHeld(): Attachment[] {
-    const { machine } = this.#options.replica
-    const sessions = new Set([...this.#waiting.requesters(), ...this.#parked.sessions()])
-    return [...sessions].flatMap((session) => machine.sessions.get(session)?.attachment ?? [])
-  }
-
-  #forward(to: Attachment): void {
-    if (to.node !== this.#options.node) this.#handWaiting(to)
-    this.#parked.attached(to)
+    this.#moves.attached(to)
   }
 
   /** Called when a checkpoint was installed. Sessions may have been attached elsewhere in the skipped entries. */
   resync(): void {
-    for (const to of this.#attachmentsOfHeld()) this.#attached(to)
+    for (const to of this.#moves.attachmentsOfHeld()) this.#attached(to)
     for (const [, , { responder }] of this.#waiting.filter(() => true)) this.#watch(responder)
   }
 
@@ -421,13 +351,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   #watch(responder: number): void {
     const { machine } = this.#options.replica
     if (responder === 0 || machine.sessions.get(responder)?.attachment !== undefined) return
-    this.#absent.detached(responder, this.#isOver(responder))
-  }
-
-  /** Whether the session has ended. False for a session that this replica has not applied yet. */
-  #isOver(session: number): boolean {
-    const { machine } = this.#options.replica
-    return machine.sessions.get(session) === undefined && entryIndexOf(session) <= machine.appliedIndex
+    this.#absent.detached(responder, this.#moves.hasEnded(responder))
   }
 
   #problem(session: ClientSession, [, topic, timeoutMs, message]: RequestItem): [ErrorCode, string] | undefined {
@@ -520,12 +444,12 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   /** Handles a reply for a requester of this node. A reply whose request is not waiting here is forwarded or held. */
-  #receive(reply: HeldReply): void {
+  #receive(reply: PeerReply): void {
     const { requester, request } = reply
     if (reply.checked) return this.#deliver(reply)
     const waiting = this.#waiting.get(requester, request)
     if (waiting === undefined) {
-      if (!this.#follow(reply) && this.#mayBeEarly(reply)) this.#hold(reply)
+      if (!this.#moves.follow(reply) && this.#moves.mayBeEarly(reply)) this.#moves.hold(reply)
       return
     }
     // Ignore a reply with the wrong nonce. It answers an earlier attempt, or comes from a client that never got the
@@ -564,21 +488,6 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (session?.socket.open && !session.isSlow) session.replied([request, message, true])
   }
 
-  /**
-   * Whether a reply to an unknown request may be early: the requester's previous node may not have handed the request
-   * over yet. Only early replies are kept. A late reply must not use up the memory for waiting replies.
-   */
-  #mayBeEarly({ requester, epoch }: PeerReply): boolean {
-    const { machine, ready } = this.#options.replica
-    // A node that has just started does not know yet where the requester is attached, so assume that the reply is
-    // early.
-    if (!ready) return true
-    if (this.#isOver(requester)) return false
-    return (
-      epoch !== undefined || this.#arrivedMs.has(requester) || machine.sessions.get(requester)?.attachment === undefined
-    )
-  }
-
   #finish(reply: PeerReply): void {
     this.#waiting.delete(reply.requester, reply.request)
     this.#deliver(reply)
@@ -594,65 +503,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       return
     }
     const checked = { ...reply, checked: true }
-    if (!this.#follow(checked)) this.#hold(checked)
-  }
-
-  /**
-   * Forwards a reply if this node knows where its requester has moved. Forwarding cannot loop, since epochs only
-   * increase.
-   */
-  #follow(reply: PeerReply): boolean {
-    const { replica, node } = this.#options
-    const at = replica.machine.sessions.get(reply.requester)?.attachment
-    if (at === undefined || at.node === node || at.epoch <= (reply.epoch ?? 0)) return false
-    this.#out.reply(at.node, { ...reply, epoch: at.epoch })
-    return true
-  }
-
-  /** Parks a reply until its requester is attached again, its request is handed over, or a missing connection is up. */
-  #hold(given: HeldReply): void {
-    if (given.isPart && !this.#parked.isHalfFree) return
-    const { message, untilMs = this.#options.clock.now() + this.#betweenNodesMs } = given
-    // Copy the message, because a view would keep its whole frame in memory, and only the message's size is counted.
-    const isCopied = message === null || given.untilMs !== undefined
-    const reply = isCopied ? { ...given, untilMs } : { ...given, untilMs, message: new Uint8Array(message) }
-    this.#parked.hold(reply.requester, {
-      bytes: (message ?? given.thrown?.data)?.length ?? 0,
-      expiresMs: untilMs,
-      arrive: ({ node, epoch }) => {
-        if (node === this.#options.node) this.#receive(reply)
-        else this.#out.reply(node, { ...reply, epoch })
-      },
-      expire: () => {},
-    })
-  }
-
-  /** Hands the session's waiting requests to its new node. Requests that cannot be handed over yet wait here. */
-  #handWaiting(to: Attachment): void {
-    const nowMs = this.#options.clock.now()
-    const notes: WaitsNote[] = []
-    for (const [request, waiting] of this.#waiting.of(to.session)) {
-      const { topic, nonce, responder, node, message = null, expiresMs } = waiting
-      const { origin, isAddressed, listener, caller, windowBytes } = waiting
-      const remainingMs = Math.max(0, expiresMs - nowMs)
-      notes.push({
-        type: 'waits',
-        requester: to.session,
-        request,
-        nonce,
-        topic,
-        message,
-        remainingMs,
-        attempts: responder === 0 ? 0 : 1,
-        responder,
-        node,
-        ...{ origin, isAddressed, listener, caller, windowBytes },
-      })
-    }
-    for (const rows of splitIntoFrames(notes, requestBytes)) {
-      if (!this.#options.mesh.sendNotes(to.node, rows)) return this.#missingPeers.add(to.node)
-      for (const { request } of rows) this.#waiting.delete(to.session, request)
-    }
+    if (!this.#moves.follow(checked)) this.#moves.hold(checked)
   }
 
   #takeOver(from: string, note: WaitsNote): void {
@@ -680,12 +531,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   unsentReply(unreached: string, reply: PeerReply): void {
-    const at = this.#options.replica.machine.sessions.get(reply.requester)?.attachment
-    if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {
-      return this.reply(at.node, { ...reply, epoch: at.epoch })
-    }
-    this.#hold(reply)
-    if (at?.node === unreached) this.#missingPeers.add(unreached)
+    this.#moves.redirect(unreached, reply)
   }
 }
 

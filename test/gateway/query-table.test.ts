@@ -1,5 +1,5 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import type { Requester } from '../../client/request/requester.ts'
+import type { Queries } from '../../client/connection/queries.ts'
 import { QueryPermissions } from '../../node/gateway/queries/permissions.ts'
 import type { QueryTable } from '../../node/gateway/queries/table/row.ts'
 import { parse, queryTable, rowOf } from '../../node/gateway/queries/table/table.ts'
@@ -47,8 +47,6 @@ describe('the query table', () => {
     expectTypeOf<Omit<Row['parse'], 'max'>>().not.toExtend<Row['parse']>()
     expectTypeOf<() => boolean>().not.toExtend<Row['permission']>()
     expectTypeOf<() => string>().not.toExtend<Row['answer']>()
-    expectTypeOf((requests: Requester) => requests.query('consumers', {})).returns.resolves.toEqualTypeOf<
-      QueueConsumer[]
-    >()
+    expectTypeOf((queries: Queries) => queries.ask('consumers', {})).returns.resolves.toEqualTypeOf<QueueConsumer[]>()
   })
 })

@@ -52,10 +52,10 @@ it('The source compares only messages that the user may read, and does not tell 
   const a = await startSecured()
   await a.client.stream('unbound').declare({ retention: 'forever' })
   await append(a, 1)
-  const { requests } = Client.sessionOf((await logIn(a, 'link', { read: ['s'] })).client)
-  const { identity } = (await requests.query('stream', { name: 's' }, {})) as { identity: string }
+  const { queries } = Client.sessionOf((await logIn(a, 'link', { read: ['s'] })).client)
+  const { identity } = (await queries.ask('stream', { name: 's' }, {})) as { identity: string }
   const ask = (name: string, other: string) =>
-    requests.query(
+    queries.ask(
       'sharedMessages',
       { name, cursor: { identity, offsets: [0], waitMs: 0 }, other: { name: other, id: 0 } },
       {},

@@ -322,8 +322,8 @@ describe('an import among many queues', () => {
   }))
   /** Returns the commands that the client sends, and those that it has the node try. */
   async function sentBy(run: () => Promise<unknown>) {
-    const { publisher, requests } = Client.sessionOf(client)
-    const [commands, queries] = [vi.spyOn(publisher, 'command'), vi.spyOn(requests, 'query')]
+    const session = Client.sessionOf(client)
+    const [commands, queries] = [vi.spyOn(session.publisher, 'command'), vi.spyOn(session.queries, 'ask')]
     await run()
     const sent = commands.mock.calls.map(([{ type }]) => type)
     const tried = queries.mock.calls.flatMap(([, fields]) => (fields as { commands?: [] }).commands ?? []).length

@@ -36,7 +36,7 @@ function follow(statuses: AsyncIterable<JobStatus<unknown, unknown>>) {
 }
 
 const take = async (queue = jobs) => (await queue.receive())[0]!
-const spyOnQueries = () => vi.spyOn(Client.sessionOf(client).requests, 'query')
+const spyOnQueries = () => vi.spyOn(Client.sessionOf(client).queries, 'ask')
 
 it('yields what a handler reports without a delay, and each change once', async () => {
   const { id } = await jobs.send(1, { delayMs: 10_000 })

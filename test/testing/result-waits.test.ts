@@ -43,7 +43,7 @@ it('gets a result that is evicted between two polls', async () => {
   const query = { name: 'jobs', message: { session, sequence }, waitMs: 1_000 }
   const poll = async (isRepeated: boolean) => {
     return (
-      await Promise.all([Client.sessionOf(client).requests.query('job', { ...query, isRepeated }), mesh.advance(1_000)])
+      await Promise.all([Client.sessionOf(client).queries.ask('job', { ...query, isRepeated }), mesh.advance(1_000)])
     )[0]
   }
   expect(await poll(false)).toEqual([])

@@ -230,7 +230,7 @@ export async function readCluster(session: Session, signal: AbortSignal | undefi
   const schedules: ScheduleDefinition[] = []
   let first: Part | undefined
   for (let after: string | undefined = ''; after !== undefined;) {
-    const part: Part = await session.requests.query('definitions', { name: after, consistent: true }, { signal })
+    const part: Part = await session.queries.ask('definitions', { name: after, consistent: true }, { signal })
     first ??= part
     queues.push(...part.queues.map(withSortedSettings))
     schedules.push(...(part.schedules ?? []))

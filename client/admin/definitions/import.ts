@@ -122,7 +122,7 @@ async function prepare(
   }
   // The query that ends a dry run also says who the client is.
   const importer = await inTurn(session, () =>
-    session.requests.query('dryRun', { offset: 0, consistent: true }, { signal }),
+    session.queries.ask('dryRun', { offset: 0, consistent: true }, { signal }),
   ).catch(optionalUnless(isDryRun || isExact))
   const wantsPlan =
     isExact || onPlan || namesStrategy(given) || (importer?.logins !== undefined && !isDryRun && !skipsPlan)
@@ -251,7 +251,7 @@ function inTurn<T>(session: Session, run: () => Promise<T>): Promise<T> {
  * that the cluster would reject.
  */
 function dryRun(parts: readonly Part[], session: Session, signal: AbortSignal | undefined): Promise<void> {
-  const query = (fields: QueryRequest<'dryRun'>) => session.requests.query('dryRun', fields, { signal })
+  const query = (fields: QueryRequest<'dryRun'>) => session.queries.ask('dryRun', fields, { signal })
   const encoded = parts.map(({ command }) => encode(command))
   return inTurn(session, async () => {
     let offset = 0
@@ -267,7 +267,7 @@ function dryRun(parts: readonly Part[], session: Session, signal: AbortSignal | 
       }
     } catch (error) {
       // The node frees its copy at once, also after an abort. If this query is lost, it does so after a while.
-      session.requests.query('dryRun', { offset: 0 }, {}).catch(() => {})
+      session.queries.ask('dryRun', { offset: 0 }, {}).catch(() => {})
       throw error
     }
     await query({ offset })

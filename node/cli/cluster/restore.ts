@@ -26,7 +26,7 @@ export function addRestoreCommand(program: Command): void {
     .argument('<file>', 'the file or s3:// URL that meshmq backup has written, a named pipe, or - for standard input')
     .requiredOption('--id <id>', 'name of the member, one of --cluster')
     .requiredOption('--cluster <members>', 'all members of the new cluster: n1=ws://host:port,n2=…', collectMembers)
-    .requiredOption('--data <dir>', 'data directory of the member; must be missing, or empty but for folders lost-…')
+    .requiredOption('--data <dir>', "data directory of the member; must be new or empty, except for 'lost-*' folders")
     .option('--dry-run', 'only verify the backup; needs no --id, --cluster and --data')
     .option(
       '--json',

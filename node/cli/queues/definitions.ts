@@ -217,7 +217,7 @@ async function importWithFirstUsers(
 /** Whether the cluster has neither users nor tokens. */
 async function isOpenCluster(client: Client): Promise<boolean> {
   const { Client } = await import('../../../client/client.ts')
-  const answer = await Client.sessionOf(client).requests.query('users', { consistent: true })
+  const answer = await Client.sessionOf(client).queries.ask('users', { consistent: true })
   return answer.isOpen
 }
 

@@ -3,6 +3,7 @@
  * examined once for all of them, so a write costs nothing for the readers of other keys.
  */
 import type { StreamCursor } from '../../../wire/model/stream.ts'
+import { PrefixIndex } from '../../base/prefix-index.ts'
 import type { Machine } from '../../machine/index.ts'
 import type { PartitionReader } from './partition-reader.ts'
 
@@ -16,13 +17,10 @@ export interface KeyWait {
 
 interface Watched {
   readonly identity: string
-  /** The listeners by the length of their prefix, and then by the prefix. A whole key has the length `WHOLE_KEY`. */
-  readonly byLength: Map<number, Map<string, Set<Listener>>>
+  readonly listeners: PrefixIndex<Listener>
   readonly unwatch: () => void
   checkedTo: number
 }
-
-const WHOLE_KEY = Number.POSITIVE_INFINITY
 
 export class KeyWatch {
   readonly #machine: Pick<Machine, 'streams'>
@@ -44,22 +42,17 @@ export class KeyWatch {
     if (writes === undefined || text === undefined || (ends ?? keyEnd) !== undefined) return undefined
     const watched: Watched = this.#watched.get(name) ?? {
       identity: writes.identity,
-      byLength: new Map(),
+      listeners: new PrefixIndex(),
       checkedTo: writes.end,
       unwatch: this.#reader.watch(name, (isOver) => this.#changed(name, watched, isOver)),
     }
-    const length = key === undefined ? text.length : WHOLE_KEY
-    const byText = watched.byLength.get(length) ?? new Map<string, Set<Listener>>()
-    const listeners = byText.get(text) ?? new Set()
+    const isWhole = key !== undefined
     this.#watched.set(name, watched)
-    watched.byLength.set(length, byText.set(text, listeners.add(listener)))
+    watched.listeners.add(text, listener, isWhole)
     return {
       checkedTo: () => watched.checkedTo,
       cancel: () => {
-        if (!listeners.delete(listener) || listeners.size > 0) return
-        byText.delete(text)
-        if (byText.size === 0) watched.byLength.delete(length)
-        if (watched.byLength.size > 0) return
+        if (!watched.listeners.delete(text, listener, isWhole) || !watched.listeners.isEmpty) return
         this.#watched.delete(name)
         watched.unwatch()
       },
@@ -68,14 +61,12 @@ export class KeyWatch {
 
   #changed(name: string, watched: Watched, isOver: boolean): void {
     const writes = this.#machine.streams.writtenKeys(name)
-    const due = new Set<Set<Listener> | undefined>()
+    const due = new Set<ReadonlySet<Listener>>()
     if (isOver || writes?.identity !== watched.identity || !writes.isCompleteFrom(watched.checkedTo)) {
-      for (const byText of watched.byLength.values()) for (const listeners of byText.values()) due.add(listeners)
-    } else {
-      for (const { key } of writes.rows.from(watched.checkedTo))
-        for (const [length, byText] of watched.byLength) due.add(byText.get(key.slice(0, length)))
-    }
-    for (const listener of [...due].flatMap((listeners) => [...(listeners ?? [])])) listener(isOver)
+      // Any key may have changed.
+      watched.listeners.find('', true, due)
+    } else for (const { key } of writes.rows.from(watched.checkedTo)) watched.listeners.find(key, false, due)
+    for (const listener of [...due].flatMap((listeners) => [...listeners])) listener(isOver)
     watched.checkedTo = writes?.end ?? 0
   }
 }

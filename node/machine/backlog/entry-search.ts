@@ -20,7 +20,10 @@ export interface EntrySearch {
   readonly needsOrderKey: boolean
   /** A further filter on the log index of a message. It runs before any object is allocated for that message. */
   readonly accepts?: (index: number) => boolean
-  /** If set, a list may leave out the ranges that have none of these positions, so that it allocates nothing for them. */
+  /**
+   * The positions of the wanted messages within their log entries. It is a hint that saves allocations: the search may
+   * skip a range of messages that has none of them, but need not, so the caller still checks each range.
+   */
   readonly positions?: readonly number[]
 }
 

@@ -512,6 +512,6 @@ export function deliverEffect(to: Attachment, batch: Batch): Deliver {
     ...(neverFailed && { neverFailed }),
     ...(locations && { locations }),
     ...(fence && { fence }),
-    ...(consumer.reportsStarts && { sharedQueue: consumer.queue.name }),
+    ...(consumer.reportsStarts && { subscriptionQueue: consumer.queue.name }),
   }
 }

@@ -106,7 +106,7 @@ export type Effect =
       readonly to: Attachment
       readonly consumer: number
       /** The queue's name, for a subscription. All effects of a session with this name must reach its client in order. */
-      readonly sharedQueue?: string
+      readonly subscriptionQueue?: string
       readonly firstDelivery: number
       readonly indexes: readonly number[]
       readonly positions: readonly number[]

@@ -1,7 +1,7 @@
 /** The broadcast listeners of this node's clients, indexed by channel and pattern, with limits for each user. */
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
-import { PrefixIndex } from './prefix-index.ts'
+import { PrefixIndex } from '../../base/prefix-index.ts'
 
 /** `shard` is a separate namespace of channels, as in Redis's sharded pub/sub. No pattern matches its channels. */
 export type ListenerKind = 'channel' | 'shard' | 'pattern'
@@ -118,7 +118,10 @@ export class Listeners {
   #patternsOf(channel: string): readonly Set<BroadcastListener>[] {
     const known = this.#matching.get(channel)
     if (known !== undefined) return known
-    const found = this.#patterns.candidates(channel).filter(([first]) => first!.matches!(channel))
+    // An escape in the channel's name may stand for any character. So only the text before it can rule a pattern out.
+    const escapeAt = channel.indexOf('%')
+    const candidates = this.#patterns.find(escapeAt < 0 ? channel : channel.slice(0, escapeAt), escapeAt >= 0)
+    const found = [...candidates].flatMap((patterns) => [...patterns]).filter(([first]) => first!.matches!(channel))
     if (this.#matching.size >= CACHED_CHANNELS_MAX) this.#matching.clear()
     this.#matching.set(channel, found)
     return found

@@ -8,6 +8,9 @@ import { countedBy } from './stream-keys.ts'
 
 type Rejection = Omit<OutcomeNotice, 'sequence'>
 
+/** The only default limit that a random log can reach, by reserving keys. */
+const STORE_KEYS_DEFAULT = 2_000_000
+
 export function limitUsageOf({ queues, streams, consumerGroups }: ModelState) {
   return {
     queues: queues.length,
@@ -27,6 +30,7 @@ export function setLimit(model: ModelState, command: Extract<ControlCommand, { t
 
 /** The rejection if the cluster cannot have `count` more. */
 export function excessOfCluster(model: ModelState, limit: keyof ReturnType<typeof limitUsageOf>, count = 1) {
-  const isExceeded = count > 0 && limitUsageOf(model)[limit] + count > (model.limits[limit] ?? Number.POSITIVE_INFINITY)
+  const max = model.limits[limit] ?? (limit === 'storeKeys' ? STORE_KEYS_DEFAULT : Number.POSITIVE_INFINITY)
+  const isExceeded = count > 0 && limitUsageOf(model)[limit] + count > max
   return isExceeded ? ({ code: 'LimitExceeded', message: ANY_TEXT } satisfies Rejection) : undefined
 }

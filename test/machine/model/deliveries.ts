@@ -94,7 +94,8 @@ function acceptOfQueue(
     const { consumer } = recipient
     recipient.got = take(model, effect, consumer, ready, got, problems)
     sequences.set(poolOf(model, consumer), [...(sequences.get(poolOf(model, consumer)) ?? []), ...recipient.got])
-    if (effect.sharedQueue !== (consumer.reportsStarts ? queue.name : undefined)) problems.push('wrong sharedQueue')
+    if (effect.subscriptionQueue !== (consumer.reportsStarts ? queue.name : undefined))
+      problems.push('wrong subscriptionQueue')
     if (recipient.got.length === 0 || recipient.got.length > recipient.credit) {
       problems.push(`got ${recipient.got.length} of ${recipient.credit}`)
     }

@@ -14,7 +14,7 @@ import {
   type ModelStream,
   type ModelUsage,
 } from './state.ts'
-import { countedBy, exceedsStoreKeys, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
+import { countedBy, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
 
 const OVERHEAD = 64
 const exceeded = { code: 'LimitExceeded', message: ANY_TEXT } as const
@@ -91,8 +91,7 @@ export class MessageJudge {
         (bytes ?? 0) - (replaced?.bytes ?? 0),
       ]
       if (store.unreserved?.includes('maxKeys')) {
-        const inAll = this.#plan('cluster', keys)
-        const isFull = exceedsStoreKeys(this.#model, inAll) || excessOfCluster(this.#model, 'storeKeys', inAll)
+        const isFull = excessOfCluster(this.#model, 'storeKeys', this.#plan('cluster', keys))
         if ((keys > 0 && isFull) || this.#exceeds(store.creator, 'keys', keys)) return exceeded
       }
       if (store.unreserved?.includes('maxBytes')) {

@@ -45,12 +45,12 @@ export function keyLimitsOf(model: ModelState, known: ModelStream | undefined, g
   const mayBeUnreserved =
     had.maxKeys > 0 ? (known!.unreserved ?? []) : (['maxKeys', 'maxBytes'] as const).slice(0, latest ? 2 : 1)
   const unreserved = model.machineVersion >= 6 ? mayBeUnreserved.filter((name) => (given[name] ?? 0) <= had[name]) : []
-  const added = unreserved.includes('maxKeys') ? 0 : wanted.maxKeys - (known ? countedBy(known).keys : 0)
-  return exceedsStoreKeys(model, added) ? full : { ...wanted, unreserved }
+  return { ...wanted, unreserved }
 }
 
-export function exceedsStoreKeys(model: ModelState, more: number): boolean {
-  return more > 0 && sumOf(model.streams.map((each) => countedBy(each).keys)) + more > 2_000_000
+/** How many more keys of the cluster a stream takes up with these limits. */
+export function addedKeys(known: ModelStream | undefined, wanted: Pick<ModelStream, 'maxKeys' | 'unreserved'>): number {
+  return wanted.unreserved?.includes('maxKeys') ? 0 : wanted.maxKeys - (known ? countedBy(known).keys : 0)
 }
 
 /** What the stream has reserved, or else what it holds. */

@@ -26,7 +26,7 @@ import {
   type ModelState,
   type ModelStream,
 } from './state.ts'
-import { DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
+import { addedKeys, DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
 import { isInUse } from './use.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
@@ -161,7 +161,8 @@ function declare(
     (model.queueNamed(name) && rejected('Precondition')) ??
     ('code' in keyLimits
       ? keyLimits
-      : (excessOfCluster(model, 'partitions', partitions - (known?.partitions.length ?? 0)) ??
+      : (excessOfCluster(model, 'storeKeys', addedKeys(known, keyLimits)) ??
+        excessOfCluster(model, 'partitions', partitions - (known?.partitions.length ?? 0)) ??
         lockOut ??
         excessOfStream(model, session.user, known, { ...keyLimits, partitions }))) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined) ??

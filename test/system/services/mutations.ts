@@ -3,12 +3,12 @@ import { type Mutation, mutate } from '../../simulation/mutation.ts'
 
 export const serviceMutations: readonly Mutation[] = [
   mutate('end a broken stream without its error', 'a stream ends whole or with an error', [
-    'client/request/stream-receiver.ts',
+    'client/request/chunk-receiver.ts',
     '      this.#failure = failure\n      this.#wake()\n',
     '      if (this.#received === 0) this.#failure = failure\n      this.#wake()\n',
   ]),
   mutate('go on with a stream after a gap', 'a stream has no gap or repeat', [
-    'client/request/stream-receiver.ts',
+    'client/request/chunk-receiver.ts',
     '    if (first > this.#received) {\n',
     '    if (first > this.#received) this.#received = first\n    if (first > this.#received) {\n',
   ]),

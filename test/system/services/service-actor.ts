@@ -27,9 +27,14 @@ export abstract class ServiceActor extends Actor {
   /** Describes what is left of requests in this process; empty if nothing is. */
   get leftovers(): string {
     if (this.client === undefined) return `${this.process.name} is not connected`
-    const { requests, responders } = Client.sessionOf(this.client)
+    const { requests, queries, responders } = Client.sessionOf(this.client)
     const { open, tasks } = responders.incoming
-    const left = { application: this.open, sent: requests.open, received: open.size, tasks: tasks.open }
+    const left = {
+      application: this.open,
+      sent: requests.open + queries.pending,
+      received: open.size,
+      tasks: tasks.open,
+    }
     return Object.values(left).some((count) => count !== 0) ? `${this.process.name} ${JSON.stringify(left)}` : ''
   }
 

@@ -47,8 +47,9 @@ const PAUSE_MS_MAX = 10_000
 const MISSES_MIN = 2
 
 /**
- * The result of a job, or `gone` if the job has left its queue without a result. A watcher may also get the running job,
- * or `changed` if the job does not run and may differ from what the watcher has seen.
+ * What ends a wait for a job. It is the stored result if the job has ended, or `gone` if it has left its queue without
+ * one. A wait of `queue.watch` also ends at a change: with the job itself if that is running, and otherwise with
+ * `changed`, which tells the caller to look the job up again.
  */
 export type JobOutcome = StoredJob | 'gone' | 'changed'
 

@@ -34,7 +34,7 @@ export interface Queued {
   isQueued: boolean
 }
 
-export class Admission<T extends Queued> {
+export class AdmissionQueue<T extends Queued> {
   readonly #concurrency: number
   /** Takes the place of a `concurrency` that the application has not set. */
   readonly learned: LearnedLimit | undefined

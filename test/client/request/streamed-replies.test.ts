@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest'
 import * as z from 'zod'
 import { Client } from '../../../client/client.ts'
 import { type MeshError, type Message, reply, topic } from '../../../client/index.ts'
-import { StreamReceiver } from '../../../client/request/stream-receiver.ts'
-import { StreamSender } from '../../../client/request/stream-sender.ts'
+import { ChunkReceiver } from '../../../client/request/chunk-receiver.ts'
+import { ChunkSender } from '../../../client/request/chunk-sender.ts'
 import { type Credit, WINDOW_CHUNKS } from '../../../wire/frames/requests.ts'
 import { encodeRows } from '../../../wire/frames/rows.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
@@ -243,12 +243,12 @@ it('the two ends of a stream agree on all chunks, whichever parts and credit are
         if (fault === 'repeat' || fault === 'delay') transit.push(deliver)
         if (fault === 'repeat' || fault === 'pass') deliver()
       }
-      const sender = new StreamSender(windowBytes, { now: () => 0, defer: queueMicrotask }, () =>
+      const sender = new ChunkSender(windowBytes, { now: () => 0, defer: queueMicrotask }, () =>
         sender.flush((part) => transit.push(() => isOver || receiver.arrived(part, 0))),
       )
       let isOver = false
       let end = () => {}
-      const receiver = new StreamReceiver('a', undefined, () => new Promise<void>((resolve) => (end = resolve)))
+      const receiver = new ChunkReceiver('a', undefined, () => new Promise<void>((resolve) => (end = resolve)))
       const credited = (credit: Credit) => transit.push(() => sender.credited(credit))
       const sendCredit = () => credited(receiver.credit(windowBytes))
       receiver.request = {
@@ -286,7 +286,7 @@ it('a generator that computes lets the event loop turn after 2 ms', async () => 
     nowMs++
     return encodeMessage(chunk, undefined)
   }
-  await new StreamSender(10_000, { now: () => nowMs, defer }, () => {}).produce(upTo(100).values(), encode)
+  await new ChunkSender(10_000, { now: () => nowMs, defer }, () => {}).produce(upTo(100).values(), encode)
   expect(turns).toBe(50)
 })
 
@@ -294,7 +294,7 @@ it.each<[unknown[]]>([[[0, 0, [{ toString: 1 }, {}]]], [[0, 0, null]], [[0, 0, f
   'the malformed part %j fails only its stream',
   (part) => {
     const ends: unknown[] = []
-    const receiver = new StreamReceiver('a', undefined, async () => {})
+    const receiver = new ChunkReceiver('a', undefined, async () => {})
     receiver.request = {
       id: 'r',
       windowBytes: 1,

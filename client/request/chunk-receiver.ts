@@ -26,7 +26,7 @@ import { RequestReplyMessage } from '../message/request-reply-message.ts'
 const CREDIT_SHARE = 1 / 4
 
 /** The pending request of a stream. */
-export interface StreamRequest {
+export interface StreamedRequest {
   readonly id: string
   /** The window that the responder was told last. */
   readonly windowBytes: number
@@ -39,9 +39,9 @@ export interface StreamRequest {
 
 const done: IteratorResult<Message> = { done: true, value: undefined }
 
-export class StreamReceiver implements AsyncIterableIterator<Message> {
+export class ChunkReceiver implements AsyncIterableIterator<Message> {
   /** Set when the request is made, which may be after a validation of its body. */
-  request: StreamRequest | undefined
+  request: StreamedRequest | undefined
   readonly #topic: string
   readonly #signal: AbortSignal | undefined
   /** Makes the request. It is called at the first `next`, so a stream that nobody reads costs nothing. */

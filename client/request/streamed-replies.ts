@@ -1,7 +1,10 @@
-/** The streams that a client is reading. They share one budget for their windows, and one timer that repeats their credit. */
+/**
+ * The streamed replies that a client is reading. They share one budget for their windows, and one timer that repeats
+ * their credit.
+ */
 import { type Credit, FEEDBACK_MS, WINDOW_BYTES } from '../../wire/frames/requests.ts'
 import type { Clock } from '../base/clock.ts'
-import type { StreamReceiver, StreamRequest } from './stream-receiver.ts'
+import type { ChunkReceiver, StreamedRequest } from './chunk-receiver.ts'
 
 /** What all streams together may have under way. A node keeps only so much for one client, and drops further parts. */
 const ALL_WINDOWS_BYTES = 4 * WINDOW_BYTES
@@ -9,10 +12,10 @@ const WINDOW_BYTES_MIN = 16 * 1024
 /** The first window is small, since many more streams may follow in the same turn. */
 const FIRST_WINDOW_BYTES = 64 * 1024
 
-export class OpenStreams {
+export class StreamedReplies {
   readonly #clock: Clock
   readonly #send: (request: number, credit: Credit) => void
-  readonly #requests = new Map<number, StreamRequest>()
+  readonly #requests = new Map<number, StreamedRequest>()
   #cancelTimer = () => {}
 
   constructor(clock: Clock, send: (request: number, credit: Credit) => void) {
@@ -25,7 +28,7 @@ export class OpenStreams {
   }
 
   /** Returns the stream's first window. */
-  add(number: number, stream: StreamReceiver, pending: Pick<StreamRequest, 'setWaiting' | 'end'>): number {
+  add(number: number, stream: ChunkReceiver, pending: Pick<StreamedRequest, 'setWaiting' | 'end'>): number {
     const request = {
       ...pending,
       id: `reply-${number}`,

@@ -1,7 +1,7 @@
 /**
  * The responder's end of a streamed reply. It takes chunks from the handler's iterator as far as the requester's credit
  * reaches, and keeps them until the requester's application has read them. Nodes may drop parts, so it sends them again
- * when the requester reports a gap (stream-receiver.ts).
+ * when the requester reports a gap (chunk-receiver.ts).
  */
 import {
   type Credit,
@@ -19,7 +19,7 @@ export const SLICE_MS = 2
 const PART_CHUNKS = 128
 const PART_BYTES = 32 * 1024
 
-export class StreamSender {
+export class ChunkSender {
   /** The number of checks in a row at which no credit had arrived. */
   silentChecks = 0
   /** Asks for a call of `flush`: now, or at the end of the event-loop turn. */
