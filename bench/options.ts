@@ -11,7 +11,7 @@ const aliases = {
   'request-reply': 'W4',
   'publish-latency': 'W5',
   failover: 'W6',
-  backlog: 'W7',
+  'long-backlog': 'W7',
   'catch-up': 'W8',
   soak: 'W9',
   'under-load': 'W10',
@@ -187,7 +187,7 @@ export interface BenchOptions {
   readonly profile: readonly string[]
   /** `failover`: how many seconds to publish after the kill. */
   readonly afterSeconds: number
-  /** The size of the backlog in `backlog`, `catch-up`, `under-load` and the workloads that read streams. Undefined: it depends on the size. */
+  /** The size of the backlog in `long-backlog`, `catch-up`, `under-load` and the workloads that read streams. Undefined: it depends on the size. */
   readonly backlog: number | undefined
   /** The duration of `soak`, `retries`, and each row of `under-load`. Undefined: the workload's default. */
   readonly minutes: number | undefined
@@ -214,7 +214,21 @@ export interface BenchOptions {
 
 export const defaultWorkloads = workloadNames.filter((name) => !longWorkloads.includes(name))
 
+/** The benchmarks with command lines of their own (main.ts). No workload has such a name. */
+export const programNames = [
+  'guard',
+  'report',
+  'backlog',
+  'curves',
+  'customers',
+  'embedding',
+  'floor',
+  'migrate',
+  'node-memory',
+] as const
+
 const usage = `npm run bench [-- WORKLOAD,… [options]]
+npm run bench -- ${programNames.join('|')} [arguments]   (see bench/METHOD.md)
 
 Workloads and their aliases (default: all but ${longWorkloads.join(', ')}):
 ${workloadNames.map((name) => `  ${name.padEnd(17)} ${aliases[name]}`).join('\n')}
@@ -255,7 +269,7 @@ Single workloads:
   --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks, large-scripts: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
-  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs; features: the largest input
+  --backlog=1000000 long-backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs; features: the largest input
   --nodes=3         features: or 1, for meshmq and its peers
   --load=25,50,75   under-load, soak: percent of the peak throughput
   --rate=50000      under-load, soak: messages a second, in place of --load; mixed-sizes (default: 1000)

@@ -1,7 +1,7 @@
 /**
  * Measures the queue machine alone with a long backlog of each kind of message:
  *
- *     npm run bench:backlog -- [memory|rates|queries] [MESSAGES] [KIND]
+ *     npm run bench -- backlog [memory|rates|queries] [MESSAGES] [KIND]
  *
  * `KIND` is a regular expression that selects among the names in kinds.ts.
  */

@@ -1,6 +1,11 @@
 /** Measures live memory, and the turns in which the queue machine would block a node's event loop. */
 import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { cpuMs } from '../machine-driver.ts'
+
+setFlagsFromString('--expose-gc')
+const collectGarbage: () => void = runInNewContext('gc')
 
 export interface Memory {
   readonly heap: number
@@ -15,7 +20,7 @@ export interface Memory {
 export async function liveMemory(): Promise<Memory> {
   for (let least = { heap: Number.POSITIVE_INFINITY, buffers: 0 }; ;) {
     await setImmediate()
-    globalThis.gc!()
+    collectGarbage()
     const { heapUsed: heap, arrayBuffers: buffers } = process.memoryUsage()
     if (heap + buffers > least.heap + least.buffers - 10_000) return { heap, buffers }
     least = { heap, buffers }

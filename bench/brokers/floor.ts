@@ -33,7 +33,7 @@ class FloorBroker implements Broker {
 
   async ready(): Promise<void> {
     rmSync(this.directory, { recursive: true, force: true })
-    // Compiled beforehand, as meshmq is: tsx would add its own memory to each process.
+    // Compiled beforehand, as meshmq is: Node's type stripper would add its memory to each process.
     const program = path.join(this.directory, 'replica.cjs')
     const ws = require.resolve('ws')
     buildSync({

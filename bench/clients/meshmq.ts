@@ -7,9 +7,7 @@ import type { BrokerClient, OnReplayed, Source, StreamSource } from './client.ts
 
 type Sdk = typeof import('../../client/index.ts')
 
-/**
- * Loads the built SDK. The sources under tsx would be slower, since tsx adds code to every closure to keep its name.
- */
+/** Loads the built SDK, which is what users run. */
 export async function loadSdk(build = process.env[BUILD_VARIABLE]): Promise<Sdk> {
   const built = pathToFileURL(readBuild(build).sdk)
   return (await import(built.href)) as Sdk

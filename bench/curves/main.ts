@@ -1,5 +1,5 @@
 /**
- * `npm run bench:curves`: measures how the rate and the CPU time of a message change with the number of queues,
+ * `npm run bench -- curves`: measures how the rate and the CPU time of a message change with the number of queues,
  * connections, bindings and so on.
  */
 import { readBuild } from '../build.ts'
@@ -45,6 +45,6 @@ async function main(): Promise<void> {
 }
 
 main().catch((error: unknown) => {
-  process.stderr.write(`bench:curves: ${error instanceof Error ? error.message : String(error)}\n`)
+  process.stderr.write(`bench curves: ${error instanceof Error ? error.message : String(error)}\n`)
   process.exitCode = 1
 })

@@ -1,4 +1,4 @@
-/** The command line of `npm run bench:curves`. */
+/** The command line of `npm run bench -- curves`. */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import type { ClusterOptions } from '../brokers/cluster.ts'
@@ -17,7 +17,7 @@ export interface CurveOptions extends ClusterOptions {
   readonly out: string
 }
 
-const usage = `npm run bench:curves [-- queues,size,… [options]]    (default: all of ${curveNames.join(',')})
+const usage = `npm run bench -- curves [queues,size,… [options]]    (default: all of ${curveNames.join(',')})
   --secs=3          measured part of a run    --reps=1   runs of each point
   --points=1,1000   only these                --port=17101  first of ten
   --dir=data/bench  on a real disk            --on=leader   or follower: where clients connect

@@ -1,5 +1,5 @@
 /**
- * Compares a cluster that has many customers with one that has ten, and kills its leader: `npm run bench:customers`.
+ * Compares a cluster that has many customers with one that has ten, and kills its leader: `npm run bench -- customers`.
  * Exits with 1 if a goal is missed.
  */
 import { mkdtempSync, rmSync } from 'node:fs'

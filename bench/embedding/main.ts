@@ -1,6 +1,6 @@
 /**
  * Compares an embedded node on its own thread with one on its host's event loop (inline), and with NATS:
- * `npm run bench:embedding`. Each service is a process (service.ts). The setups take turns within each round.
+ * `npm run bench -- embedding`. Each service is a process (service.ts). The setups take turns within each round.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'

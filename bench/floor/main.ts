@@ -1,5 +1,5 @@
 /**
- * `npm run bench:floor`: measures what a confirmation by a majority costs without any broker. Three Node processes only
+ * `npm run bench -- floor`: measures what a confirmation by a majority costs without any broker. Three Node processes only
  * forward bytes and sync them. `latency` sends one message at a time, which shows which part of a latency or a stall is
  * due to the machine. `bytes` has many in flight, which shows the throughput that the machine allows.
  */
@@ -77,6 +77,6 @@ async function main(): Promise<void> {
 }
 
 main().catch((error: unknown) => {
-  process.stderr.write(`bench:floor: ${error instanceof Error ? error.message : String(error)}\n`)
+  process.stderr.write(`bench floor: ${error instanceof Error ? error.message : String(error)}\n`)
   process.exitCode = 1
 })

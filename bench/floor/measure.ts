@@ -32,7 +32,7 @@ export async function measureFloor(options: FloorOptions): Promise<FloorFigures>
   const start = (followers: readonly number[]) => {
     const file = directory === undefined ? undefined : path.join(directory, `replica${replicas.length}`)
     const argument = JSON.stringify({ file, size, followers } satisfies ReplicaOptions)
-    const replica = fork(program, [argument], { execArgv: ['--import', 'tsx'] })
+    const replica = fork(program, [argument])
     replicas.push(replica)
     return new Promise<number>((resolve, reject) => {
       replica.once('message', resolve).once('exit', () => reject(new Error('a replica exited during startup')))

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:guard`: counts the costs per message of fixed workloads, and compares them with the recorded baseline.
+ * `npm run bench -- guard`: counts the costs per message of fixed workloads, and compares them with the recorded baseline.
  * Time is not measured, so the figures are the same on a slow or busy machine.
  */
 
@@ -7,8 +7,8 @@ import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
 import type { BuildOptions } from 'esbuild'
-import { bundle } from '../../test/simulation/bundle.ts'
 import { v8Options } from './allocations.ts'
+import { withBundle } from './bundle.ts'
 import { codeRunOptions, type FunctionRun } from './code-run.ts'
 import { compare, type Figures, growthIn, type Row } from './compare.ts'
 import { countImports, imports } from './imports.ts'
@@ -33,24 +33,21 @@ const words: Readonly<Record<Row['verdict'], string>> = {
   'other node': '',
 }
 
-const usage = `npm run bench:guard [-- [part of a workload's name] [--record | --where]]
+const usage = `npm run bench -- guard [part of a workload's name] [--record | --where]
   --record   makes these figures the baseline
   --where    lists the functions in which the code runs`
 
 /** Starts workloads, each in a process of its own (worker.ts). */
 type Run = <Result>(name: string, what: 'code' | 'memory' | 'where') => Promise<Result>
 
-async function withWorkers<Result>(options: BuildOptions, use: (run: Run) => Promise<Result>): Promise<Result> {
-  const { file, remove } = await bundle('bench/guard/worker.ts', [], options)
-  try {
-    return await use(async (name, what) => {
+function withWorkers<Result>(options: BuildOptions, use: (run: Run) => Promise<Result>): Promise<Result> {
+  return withBundle(options, (file) =>
+    use(async (name, what) => {
       const args = [...v8Options, ...(what === 'memory' ? [] : codeRunOptions), file, name, what]
       const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: OUTPUT_BYTES_MAX })
       return JSON.parse(stdout)
-    })
-  } finally {
-    remove()
-  }
+    }),
+  )
 }
 
 function count(names: readonly string[]): Promise<Figures['workloads']> {
@@ -114,14 +111,14 @@ function summarize(rows: readonly Row[], baseline: Figures): boolean {
     console.log(`Code and memory are not compared, because the baseline is for Node ${baseline.node}.`)
   if (has('less')) {
     console.log(
-      'Some figures are well below the baseline. Record them (npm run bench:guard -- --record), so that they stay low.',
+      'Some figures are well below the baseline. Record them (npm run bench -- guard --record), so that they stay low.',
     )
   }
   if (!has('more') && !has('unknown')) return true
   console.log(
-    'Some figures are above the baseline, or not in it. `npm run bench:guard -- WORKLOAD --where` lists what\n' +
+    'Some figures are above the baseline, or not in it. `npm run bench -- guard WORKLOAD --where` lists what\n' +
       'runs: compare it with the list of an earlier commit. If the change is worth its cost, run\n' +
-      '`npm run bench:guard -- --record` and commit bench/guard/baseline.json together with the change.',
+      '`npm run bench -- guard --record` and commit bench/guard/baseline.json together with the change.',
   )
   return false
 }
@@ -166,6 +163,6 @@ async function main(): Promise<void> {
 // `head` closes the pipe before the output ends.
 process.stdout.on('error', () => process.exit())
 main().catch((error: unknown) => {
-  console.error(`bench:guard: ${error instanceof Error ? error.message : String(error)}`)
+  console.error(`bench guard: ${error instanceof Error ? error.message : String(error)}`)
   process.exitCode = 1
 })

@@ -1,5 +1,5 @@
 /**
- * Measures `meshmq migrate` between a Redis and three nodes, in both directions: `npm run bench:migrate`. It needs a
+ * Measures `meshmq migrate` between a Redis and three nodes, in both directions: `npm run bench -- migrate`. It needs a
  * build, and the Redis of `node scripts/install-programs.js redis`. An argument chooses the loads whose names contain it.
  */
 import { execFile } from 'node:child_process'

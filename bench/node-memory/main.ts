@@ -1,6 +1,6 @@
 /**
  * Measures the live memory that a whole node needs for each connection, dead letter and unacknowledged delivery:
- * `npm run bench:node-memory`. Each load gets a node in a process of its own. An argument chooses the loads whose names
+ * `npm run bench -- node-memory`. Each load gets a node in a process of its own. An argument chooses the loads whose names
  * contain it.
  */
 import { fork } from 'node:child_process'
@@ -13,7 +13,7 @@ import { type Load, loads, type Ports } from './loads.ts'
 
 async function measure({ count, prepare, add }: Load): Promise<Memory> {
   const dataDir = mkdtempSync(join(tmpdir(), 'meshmq-memory-'))
-  const node = fork(new URL('node.ts', import.meta.url), [dataDir], { execArgv: [...process.execArgv, '--expose-gc'] })
+  const node = fork(new URL('node.ts', import.meta.url), [dataDir])
   const memory = async () => {
     node.send('measure')
     return (await once(node, 'message'))[0] as Memory

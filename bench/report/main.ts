@@ -1,4 +1,4 @@
-/** `npm run bench:report`: measures the rows of bench/README.md, and writes its tables and its chart. */
+/** `npm run bench -- report`: measures the rows of bench/README.md, and writes its tables and its chart. */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ const CHART = path.join(import.meta.dirname, 'ratios.svg')
 
 const STOP_MS = 60_000
 
-const usage = `npm run bench:report [-- [options] [-- options of npm run bench, such as --programs=DIR,…]]
+const usage = `npm run bench -- report [options] [-- options of npm run bench, such as --programs=DIR,…]
   --only=kafka-lz4,sqs   measures the rows whose ids begin with one of these texts, and keeps the others' figures
   --draw                 measures nothing, and writes the tables and the chart from the stored figures
   --builds=0.7.0=DIR,…   built checkouts of releases, as further peers
@@ -150,6 +150,6 @@ async function main(): Promise<void> {
 }
 
 main().catch((error: unknown) => {
-  process.stderr.write(`bench:report: ${error instanceof Error ? error.message : String(error)}\n`)
+  process.stderr.write(`bench report: ${error instanceof Error ? error.message : String(error)}\n`)
   process.exitCode = 1
 })

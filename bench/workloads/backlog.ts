@@ -1,5 +1,5 @@
 /**
- * `backlog`: a long queue without a consumer. Measures its memory, its effect on the throughput of another queue, the
+ * `long-backlog`: a long queue without a consumer. Measures its memory, its effect on the throughput of another queue, the
  * recovery time after all nodes were killed, and how fast the backlog is then consumed, in order.
  */
 

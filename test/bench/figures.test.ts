@@ -66,7 +66,7 @@ describe('the options of the benchmark', () => {
       {
         workloads: [
           ...['publish', 'publish-consume', 'fan-out', 'request-reply', 'publish-latency', 'failover'],
-          ...['backlog', 'catch-up', 'soak', 'under-load', 'retries', 'mixed-sizes', 'memory'],
+          ...['long-backlog', 'catch-up', 'soak', 'under-load', 'retries', 'mixed-sizes', 'memory'],
         ],
         like: ['publish-consume', 'publish'],
       },

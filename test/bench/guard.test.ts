@@ -77,7 +77,7 @@ it('the count of executed code includes every call of a function that is hot eno
     process.stdout.write(String((await code.take()).find(({ name }) => name === 'twice')?.calls))`
   const main = path.join(folder, 'main.mjs')
   writeFileSync(main, program)
-  const args = [...v8Options, ...codeRunOptions, '--import=tsx', main]
+  const args = [...v8Options, ...codeRunOptions, main]
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('1000')
 })
 
@@ -88,7 +88,7 @@ describe('the count of allocated bytes', () => {
       import { setImmediate } from 'node:timers/promises'
       const body = Buffer.alloc(2 ** 20)
       process.stdout.write(String(await allocatedBytes(async () => { ${code} })))`
-    const args = [...v8Options, '--expose-gc', '--import=tsx', '--input-type=module', '--eval', program]
+    const args = [...v8Options, '--expose-gc', '--input-type=module', '--eval', program]
     return Number((await promisify(execFile)(process.execPath, args)).stdout)
   }
 

@@ -28,7 +28,7 @@ async function bench(...args: string[]): Promise<{ stdout: string; rows: Row[] }
   const folder = checkout()
   const json = path.join(folder, 'result.json')
   const place = [`--build=${folder}`, `--dir=${folder}`, `--json=${json}`, `--port=${await freePortRow(2 * PORTS)}`]
-  const command = ['--import=tsx', 'bench/main.ts', ...place, '--reps=1', '--warm-up=1', '--secs=1', ...args]
+  const command = ['bench/main.ts', ...place, '--reps=1', '--warm-up=1', '--secs=1', ...args]
   const { stdout } = await promisify(execFile)(process.execPath, command, { cwd: root })
   return { stdout, rows: JSON.parse(readFileSync(json, 'utf8')).rows }
 }

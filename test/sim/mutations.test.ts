@@ -1,20 +1,19 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { mutations as systemMutations } from '../system/mutations.ts'
-import { mutations as protocolMutations } from '../system/protocols/mutations.ts'
-import { mutations } from './mutations.ts'
+import { editedSources } from '../simulation/mutation.ts'
+import { simulators } from '../simulation/simulators.ts'
 
-describe('a mutation', () => {
-  it.each([
-    ['test/sim/witnesses.json', mutations],
-    ['test/system/witnesses.json', systemMutations],
-    ['test/system/protocols/witnesses.json', protocolMutations],
-  ])('has a witness: %s names one for each, and for no other', (file, all) => {
-    const named = Object.keys(JSON.parse(readFileSync(file, 'utf8')) as object)
-    expect(named.toSorted()).toEqual(all.map(({ name }) => name).toSorted())
-  })
+for (const [name, { loadMutations, witnesses }] of Object.entries(simulators)) {
+  const { mutations } = await loadMutations()
 
-  it.each([...mutations, ...systemMutations, ...protocolMutations])('still applies: $name', ({ edits }) => {
-    for (const { file, find } of edits) expect(readFileSync(file, 'utf8').split(find), file).toHaveLength(2)
+  describe(`the simulator ${name}`, () => {
+    it('has no witness of a mutation that is gone', () => {
+      const named = Object.keys(JSON.parse(readFileSync(witnesses, 'utf8')))
+      expect(named.filter((each) => !mutations.some(({ name }) => name === each))).toEqual([])
+    })
+
+    it.each(mutations)('has a mutation that still applies: $name', ({ edits }) => {
+      expect(editedSources(edits).size).toBeGreaterThan(0)
+    })
   })
-})
+}

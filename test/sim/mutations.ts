@@ -2,13 +2,10 @@
  * The mutations of the Raft simulator: each breaks one rule of Raft or of the log in a line or two. If an invariant in
  * the sources would detect the mutation by itself, it is removed too, so that the simulator has to detect it.
  *
- * Mutations are applied to a bundle, never to the sources (test/simulation/bundle.ts).
+ * A worker applies a mutation while it loads the sources, and changes no file (test/simulation/worker.ts).
  */
 
 import { type Mutation, mutate } from '../simulation/mutation.ts'
-
-/** The entry point of this simulator's worker processes. */
-export const coreWorker = 'test/sim/worker.ts'
 
 const elections: readonly Mutation[] = [
   mutate(

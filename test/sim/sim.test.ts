@@ -2,10 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { describeFailure, Report } from '../simulation/report.ts'
 import type { RunResult } from '../simulation/result.ts'
 import { Scheduler } from '../simulation/scheduler.ts'
+import { TimedSearch } from '../simulation/timed-search.ts'
 import { minimumCoverage } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
-/** Distinct from the seeds of `npm run sim`, which begin at 1. */
+/** Distinct from the seeds of `npm run sim -- raft`, which begin at 1. */
 const firstSeed = 1_000_001
 const seeds = 60
 
@@ -13,7 +14,7 @@ describe('a simulated cluster', () => {
   it(`keeps Raft's guarantees and recovers, for ${seeds} seeds`, { timeout: 180_000 }, async () => {
     const report = new Report<RunResult<RunCounts>>(minimumCoverage)
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) report.add(await runSeed(seed))
-    expect(report.failures.map((result) => describeFailure(result))).toEqual([])
+    expect(report.failures.map((result) => describeFailure(result, 'raft'))).toEqual([])
     // The minimum coverage applies to 1,000 seeds. So few seeds only have to show some activity.
     for (const name of ['elections', 'acknowledged', 'crashes', 'entriesLost', 'messagesDropped'] as const) {
       expect(report.perThousand(name), name).toBeGreaterThan(300)
@@ -98,10 +99,10 @@ describe('the report', () => {
   }
 
   it('describes a failed seed by the violation, the last steps, and the command that replays it', () => {
-    const text = describeFailure(result)
+    const text = describeFailure(result, 'raft')
     expect(text).toContain('one leader per term: n1 and n2')
     expect(text).toContain('the last step')
-    expect(text).toContain('npm run sim -- --seed 77')
+    expect(text).toContain('npm run sim -- raft --seed 77')
   })
 
   it('names every count that is below its minimum, and no other', () => {
@@ -113,5 +114,29 @@ describe('the report', () => {
       'checkpoints: 0 per 1,000 seeds, the minimum is 1200',
       'installs: 0 per 1,000 seeds, the minimum is 700',
     ])
+  })
+})
+
+describe('a search for a set time', () => {
+  /** The time is up after three seeds, and one seed in ten must have a crash. */
+  function search(needsCoverage: boolean, crashAt: number, failureAt?: number) {
+    const report = new Report<RunResult<object>>({ crashes: 100 })
+    const timed = new TimedSearch(report, needsCoverage, () => report.runs >= 3)
+    for (const seed of timed.seeds(1)) {
+      const failure = seed === failureAt ? { invariant: 'any', message: 'any', trace: [] } : undefined
+      report.add({ seed, traceHash: '', counts: { crashes: Number(seed === crashAt) }, healedMs: 0, failure })
+    }
+    return [report.runs, timed.isCovered]
+  }
+
+  it('ends on time if it needs no coverage, has reached it, or has failed', () => {
+    expect(search(false, 7)).toEqual([3, false])
+    expect(search(true, 1)).toEqual([3, true])
+    expect(search(true, 7, 2)).toEqual([3, false])
+  })
+
+  it('goes on until it has reached the coverage, but not for ever', () => {
+    expect(search(true, 7)).toEqual([7, true])
+    expect(search(true, 11)).toEqual([2_000, false])
   })
 })

@@ -3,6 +3,7 @@
  * occur passes every check.
  */
 import type { RunResult } from './result.ts'
+import type { SimulatorName } from './simulators.ts'
 
 export class Report<R extends RunResult<object>> {
   runs = 0
@@ -53,14 +54,14 @@ export class Report<R extends RunResult<object>> {
 /** The description of a failed seed, with the command that replays it. */
 export function describeFailure(
   { seed, failure }: Pick<RunResult<object>, 'seed' | 'failure'>,
-  script = 'sim',
+  simulator: SimulatorName,
 ): string {
   if (failure === undefined) return `seed ${seed} passes`
   return [
     `seed ${seed} fails: ${failure.message}`,
     'the last steps:',
     ...failure.trace.map((line) => `  ${line}`),
-    `replay: npm run ${script} -- --seed ${seed}`,
+    `replay: npm run sim -- ${simulator} --seed ${seed}`,
     'once the cause is fixed, add the seed to test/system/regressions.test.ts',
   ].join('\n')
 }

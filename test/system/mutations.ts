@@ -2,14 +2,12 @@
  * The mutations of the whole-system simulator: each removes one safeguard from the router, the gateway, the sessions,
  * the SDK, the machine or the storage. The simulator must detect every one of them.
  *
- * Mutations are applied to a bundle, never to the sources (test/simulation/bundle.ts).
+ * A worker applies a mutation while it loads the sources, and changes no file (test/simulation/worker.ts).
  */
 import { type Mutation, mutate, type Patch } from '../simulation/mutation.ts'
 import { customerMutations } from './customers/mutations.ts'
 import { serviceMutations } from './services/mutations.ts'
 import type { FaultKind } from './swarm.ts'
-
-export const systemWorker = 'test/system/worker.ts'
 
 type FaultRates = Readonly<Partial<Record<FaultKind, readonly [everyMs: number, lastsMs: number]>>>
 

@@ -1,22 +1,27 @@
 /**
  * Every seed that has ever failed in a simulator, with its cause. A seed gives a different run once the random draws
  * change, so each bug of the product also has a direct test, which the comments name.
- * No seed of `npm run sim` is known to have failed.
+ * No seed of `npm run sim -- raft` is known to have failed.
  */
 import { describe, expect, it } from 'vitest'
 import { describeFailure } from '../simulation/report.ts'
 import type { RunResult } from '../simulation/result.ts'
+import type { SimulatorName } from '../simulation/simulators.ts'
 import { runOperatorSeed } from './operator/run.ts'
 import { runProtocolSeed } from './protocols/run.ts'
 import { runSeed } from './run.ts'
 
 type Failed = readonly [cause: string, ...seeds: number[]]
 
-function replay(script: string, run: (seed: number) => Promise<RunResult<object>>, failed: readonly Failed[]): void {
+function replay(
+  name: SimulatorName,
+  run: (seed: number) => Promise<RunResult<object>>,
+  failed: readonly Failed[],
+): void {
   const cases = failed.flatMap(([cause, ...seeds]) => seeds.map((seed) => [cause, seed] as const))
-  describe(`npm run ${script}`, () => {
+  describe(`npm run sim -- ${name}`, () => {
     it.each(cases)('no longer: %s (seed %i)', async (_, seed) => {
-      expect(describeFailure(await run(seed), script)).toBe(`seed ${seed} passes`)
+      expect(describeFailure(await run(seed), name)).toBe(`seed ${seed} passes`)
     })
   })
 }
@@ -44,7 +49,7 @@ replay('system', runSeed, [
   ['distant receivers polled so often that one of them always had a pending call', 27],
 ])
 
-replay('system:protocols', runProtocolSeed, [
+replay('protocols', runProtocolSeed, [
   // test/raft/bootstrap.test.ts
   ['a new cluster began with the first machine version if a member crashed after its vote', 80_000_521, 80_000_704],
   // test/members/membership-operations.test.ts
@@ -57,7 +62,7 @@ replay('system:protocols', runProtocolSeed, [
   ['the audit used Kafka at a node without adapters', 70_000_015],
 ])
 
-replay('system:operator', runOperatorSeed, [
+replay('operator', runOperatorSeed, [
   // Mistakes of the simulator
   ['a gap that was inherited from an incomplete backup counted as a new loss', 61_155_158],
   ['the operator moved to a replica without claims and objects, and omitted --accept-missing', 70_000_224],

@@ -4,7 +4,7 @@ import type { RunResult } from '../simulation/result.ts'
 import { minimumCoverage } from './minimum-coverage.ts'
 import { type RunCounts, runSeed } from './run.ts'
 
-/** Distinct from the seeds of `npm run system`, which begin at 1. */
+/** Distinct from the seeds of `npm run sim -- system`, which begin at 1. */
 const firstSeed = 2_000_001
 const seeds = 20
 

@@ -1,4 +1,4 @@
-/** The bugs that the simulated operator must detect. They are applied to a bundle, never to the sources. */
+/** The bugs that the simulated operator must detect. A worker applies them, and changes no file. */
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
 import { ignoreDeadlines } from '../purger.ts'
 

@@ -1,10 +1,8 @@
 import { expect, it } from 'vitest'
-import { describeFailure } from '../../simulation/report.ts'
+import { firstRunWith } from '../../support/first-run-with.ts'
 import { runOperatorSeed } from './run.ts'
 
 it('a run of the simulated operator is a function of its seed, although its restores use real files', async () => {
-  const first = await runOperatorSeed(12)
-  expect(describeFailure(first, 'system:operator')).toBe('seed 12 passes')
-  expect(first.counts.restores).toBeGreaterThan(0)
-  expect(await runOperatorSeed(12)).toEqual(first)
+  const first = await firstRunWith('operator', 'restores')
+  expect(await runOperatorSeed(first.seed)).toEqual(first)
 })

@@ -1,4 +1,4 @@
-/** The bugs that the runs with protocol adapters must detect. They are applied to a bundle, never to the sources. */
+/** The bugs that the runs with protocol adapters must detect. A worker applies them, and changes no file. */
 import type { Rules } from '../../../node/machine/base/rules.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'

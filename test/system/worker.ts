@@ -1,5 +1,0 @@
-/** A worker process that runs seeds of the whole-system simulator. */
-import { serve } from '../simulation/serve.ts'
-import { runSeed } from './run.ts'
-
-serve((seed) => runSeed(seed))
