@@ -7,7 +7,7 @@
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy, losses } from './deliveries.ts'
+import { anomaliesOf, type Delivery, deliveriesOf, drops, losses } from './deliveries.ts'
 import {
   countOf,
   drainedFrom,
@@ -33,7 +33,7 @@ export function checkAccounting(history: readonly Event[], { concurrency }: Acco
   const drained = isDrained(operations, concurrency)
   const deliveries = deliveriesOf(history)
   const publishes = operations.filter(({ f }) => f === 'publish')
-  const byId = groupBy(deliveries, ({ id }) => id)
+  const byId = Map.groupBy(deliveries, ({ id }) => id)
   const known = new Map(publishes.map((publish) => [idOf(publish.invoke), publish]))
   const emptied = { from: drainedFrom(operations), isAcknowledged: (id: Json) => known.get(id)?.type === 'ok' }
   const anomalies = [

@@ -20,8 +20,7 @@ export class Bindings {
   constructor(operations: readonly OperationRecord[]) {
     for (const { f, invoke, end, type } of operations) {
       const pattern = String(fields(invoke.value).pattern)
-      const changes = this.#changes.get(pattern) ?? [{ at: -1, state: 'no' as Bound }]
-      this.#changes.set(pattern, changes)
+      const changes = this.#changes.getOrInsertComputed(pattern, () => [{ at: -1, state: 'no' as Bound }])
       const before = changes[changes.length - 1]!.state
       const after: Bound = f === 'bind' ? 'yes' : 'no'
       changes.push({ at: invoke.index, state: before === after ? after : 'unknown' })

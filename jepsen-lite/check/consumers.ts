@@ -16,7 +16,6 @@ import {
   type Delivery,
   deliveriesOf,
   drops,
-  groupBy,
   losses,
   misrouted,
   type Placed,
@@ -77,7 +76,7 @@ export function checkConsumers(
     return at === undefined ? [] : [{ delivery, placed: at }]
   }
   anomalies.push(...checkReturns(history, deliveries, placeOf, isDelayed))
-  const closings = groupBy(
+  const closings = Map.groupBy(
     history.filter(({ process, f }) => typeof process === 'string' && f === 'close'),
     ({ value }) => fields(value).queue,
   )
@@ -92,10 +91,10 @@ export function checkConsumers(
   const firsts = deliveries.filter(
     (delivery) => delivery.attempt === 1 && !solos.has(delivery.queue) && !mayHaveReturned(delivery),
   )
-  for (const group of groupBy(firsts, ({ consumer }) => consumer).values())
+  for (const group of Map.groupBy(firsts, ({ consumer }) => consumer).values())
     anomalies.push(...reorderings(group.flatMap(placed)))
   let solo = 0
-  for (const [queue, group] of groupBy(deliveries, (each) => each.queue)) {
+  for (const [queue, group] of Map.groupBy(deliveries, (each) => each.queue)) {
     if (!solos.has(queue)) continue
     const only = ofOnlyConsumer(group)
     solo += only.length
@@ -139,7 +138,7 @@ function skips(
   interruptions: readonly Event[],
 ): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const group of groupBy(deliveries, ({ message }) => message).values()) {
+  for (const group of Map.groupBy(deliveries, ({ message }) => message).values()) {
     const publish = publishes.get(group[0]!.id)
     if (publish === undefined) continue
     let before = { attempt: 0, event: publish.invoke }

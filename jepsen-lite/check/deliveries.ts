@@ -74,17 +74,6 @@ export function deliveriesOf(history: readonly Event[]): Delivery[] {
   return deliveries
 }
 
-export function groupBy<K, T>(items: readonly T[], keyOf: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return groups
-}
-
 const indexes = (deliveries: readonly Delivery[]) => deliveries.map(({ event }) => event.index)
 
 /** The anomalies that every workload checks for. Each workload adds its own rules. */
@@ -120,7 +109,10 @@ export function undecodables(history: readonly Event[]): Anomaly[] {
 /** `repeated`: the same attempt at a message of a queue was made more than once. Attempts count from 1. */
 export function repeatedAttempts(deliveries: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const group of groupBy(deliveries, ({ queue, message, attempt }) => `${queue} ${message} ${attempt}`).values()) {
+  for (const group of Map.groupBy(
+    deliveries,
+    ({ queue, message, attempt }) => `${queue} ${message} ${attempt}`,
+  ).values()) {
     const [{ queue, message, attempt }] = group as [Delivery]
     if (!Number.isInteger(attempt) || attempt < 1) {
       anomalies.push({
@@ -142,7 +134,7 @@ export function repeatedAttempts(deliveries: readonly Delivery[]): Anomaly[] {
  */
 export function resurrections(deliveries: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const group of groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()) {
+  for (const group of Map.groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()) {
     const ended = group.filter(isEnded).sort((a, b) => a.attempt - b.attempt)[0]
     if (ended === undefined) continue
     for (const late of group) {
@@ -163,7 +155,7 @@ export function resurrections(deliveries: readonly Delivery[]): Anomaly[] {
  */
 export function earlyAttempts(deliveries: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const group of groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()) {
+  for (const group of Map.groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()) {
     for (const { attempt, consumer, event, settle, settled } of group) {
       if (settle?.as !== 'nack' || settled === undefined) continue
       for (const late of group) {
@@ -197,7 +189,7 @@ export interface Drained {
  */
 export function drops(deliveries: readonly Delivery[], { from, isAcknowledged }: Drained): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const group of groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()) {
+  for (const group of Map.groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()) {
     const [{ queue, message, id, event }] = group as [Delivery]
     if (event.index > from && !isAcknowledged(id)) continue
     const highest = group.reduce((max, { attempt }) => Math.max(max, attempt), 0)
@@ -212,7 +204,7 @@ export function drops(deliveries: readonly Delivery[], { from, isAcknowledged }:
 /** `duplicated`: a message that was published once is in a queue as two messages. */
 export function duplicates(deliveries: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const group of groupBy(deliveries, ({ queue, id }) => `${queue} ${JSON.stringify(id)}`).values()) {
+  for (const group of Map.groupBy(deliveries, ({ queue, id }) => `${queue} ${JSON.stringify(id)}`).values()) {
     const [{ queue, id }] = group as [Delivery]
     const messages = new Set(group.map(({ message }) => message))
     if (messages.size < 2) continue

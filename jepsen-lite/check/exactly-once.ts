@@ -7,7 +7,7 @@
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy, type Placed, reorderings } from './deliveries.ts'
+import { anomaliesOf, type Delivery, deliveriesOf, drops, type Placed, reorderings } from './deliveries.ts'
 import {
   countOf,
   drainedFrom,
@@ -37,7 +37,7 @@ export function checkExactlyOnce(
   const operations = operationsOf(history)
   const drained = isDrained(operations, concurrency)
   const deliveries = deliveriesOf(history)
-  const byId = groupBy(deliveries, ({ id }) => id)
+  const byId = Map.groupBy(deliveries, ({ id }) => id)
   const publishes = operations.filter(({ f }) => f === 'publish').flatMap((each) => publishesOf(each, byId))
   const known = new Map(publishes.map((publish) => [publish.id, publish]))
   const isAcknowledged = (id: Json) => known.get(id)?.type === 'ok'
@@ -102,7 +102,7 @@ function unexpected(deliveries: readonly Delivery[], known: ReadonlyMap<Json, Pu
 /** First attempts must reach each consumer in the order of the queue. */
 function reordered(deliveries: readonly Delivery[], known: ReadonlyMap<Json, Publish>): Anomaly[] {
   const firsts = deliveries.filter(({ attempt }) => attempt === 1)
-  return [...groupBy(firsts, ({ consumer }) => consumer).values()].flatMap((group) =>
+  return [...Map.groupBy(firsts, ({ consumer }) => consumer).values()].flatMap((group) =>
     reorderings(
       group.flatMap((delivery) => {
         const publish = known.get(delivery.id)

@@ -7,7 +7,7 @@
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { Bindings } from './bindings.ts'
-import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy, unexpectedDeliveries } from './deliveries.ts'
+import { anomaliesOf, type Delivery, deliveriesOf, drops, unexpectedDeliveries } from './deliveries.ts'
 import {
   countOf,
   drainedFrom,
@@ -44,7 +44,7 @@ export function checkFanout(history: readonly Event[], options: FanoutOptions): 
   const drained = isDrained(operations, options.concurrency)
   const from = drainedFrom(operations)
   const deliveries = deliveriesOf(history)
-  const byId = groupBy(deliveries, ({ id }) => id)
+  const byId = Map.groupBy(deliveries, ({ id }) => id)
   const publishes = new Map(
     operations.filter(({ f }) => f === 'publish').map((each) => [fields(each.invoke.value).id, each]),
   )
@@ -74,7 +74,9 @@ export function checkFanout(history: readonly Event[], options: FanoutOptions): 
 /** The bindings of the processes' own queues, by queue name. */
 function bindingsOf(operations: readonly OperationRecord[], { own }: FanoutOptions): Map<string, Bindings> {
   const changes = operations.filter(({ f }) => f === 'bind' || f === 'unbind')
-  return new Map([...groupBy(changes, ({ process }) => own(process))].map(([queue, of]) => [queue, new Bindings(of)]))
+  return new Map(
+    [...Map.groupBy(changes, ({ process }) => own(process))].map(([queue, of]) => [queue, new Bindings(of)]),
+  )
 }
 
 function fanoutOf(

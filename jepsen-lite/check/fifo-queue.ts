@@ -15,7 +15,6 @@
  */
 import type { Event } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { groupBy } from './deliveries.ts'
 import { Budget, type Interval, type Linearization, linearize, type Model } from './linearizable.ts'
 import { countOf, fields, type OperationRecord, operationsOf, resultOf } from './operations.ts'
 import { checkReceived, type Received, receivedOf } from './received.ts'
@@ -212,7 +211,7 @@ function partsOf(
  */
 export function checkFifoQueues(history: readonly Event[], budget = new Budget()): CheckResult {
   const operations = operationsOf(history).filter(({ f }) => f in KINDS)
-  const queues = groupBy(operations, ({ invoke }) => String(fields(invoke.value).queue))
+  const queues = Map.groupBy(operations, ({ invoke }) => String(fields(invoke.value).queue))
   const anomalies: Anomaly[] = []
   let undrained = 0
   let undecided = 0

@@ -13,7 +13,6 @@ import {
   type Delivery,
   deliveriesOf,
   drops,
-  groupBy,
   misrouted,
   type Placed,
   reorderings,
@@ -105,8 +104,8 @@ function misorders(
     return placed === undefined || delivery.attempt !== 1 ? [] : [{ delivery, placed }]
   })
   const anomalies: Anomaly[] = []
-  for (const ofQueue of groupBy(rows, ({ delivery }) => delivery.queue).values()) {
-    for (const [consumer, own] of groupBy(ofQueue, ({ delivery }) => delivery.consumer)) {
+  for (const ofQueue of Map.groupBy(rows, ({ delivery }) => delivery.queue).values()) {
+    for (const [consumer, own] of Map.groupBy(ofQueue, ({ delivery }) => delivery.consumer)) {
       const beganAt = began.get(consumer) ?? Number.POSITIVE_INFINITY
       const latest = latestOf(ofQueue.filter(({ delivery }) => timeOf(delivery.event) < beganAt))
       anomalies.push(...reorderings(latest === undefined ? own : [latest, ...own]))

@@ -8,7 +8,7 @@
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { anomaliesOf, type Delivery, deliveriesOf, groupBy, losses, unexpectedDeliveries } from './deliveries.ts'
+import { anomaliesOf, type Delivery, deliveriesOf, losses, unexpectedDeliveries } from './deliveries.ts'
 import {
   countOf,
   eventsOf,
@@ -83,8 +83,8 @@ function missing(inFirst: readonly Delivery[], inSecond: readonly Delivery[]): A
  */
 function leftBehind(inFirst: readonly Delivery[], inSecond: readonly Delivery[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  const byId = groupBy(inFirst, ({ id }) => id)
-  for (const [id, [arrival]] of groupBy(inSecond, ({ id }) => id)) {
+  const byId = Map.groupBy(inFirst, ({ id }) => id)
+  for (const [id, [arrival]] of Map.groupBy(inSecond, ({ id }) => id)) {
     const { from } = fields(arrival!.event.value)
     const group = byId.get(id) ?? []
     const source = group.find((delivery) => `${delivery.queue} ${delivery.attempt}` === from)
@@ -119,7 +119,7 @@ function hasty(deliveries: readonly Delivery[], publishes: ReadonlyMap<Json, Ope
 /** For each key, the deliveries that were certainly still valid, since the cluster confirmed their settlement. */
 function heldByKey(deliveries: readonly Delivery[]): Delivery[][] {
   const held = deliveries.filter(({ settled, event }) => settled !== undefined && fields(event.value).key !== null)
-  return [...groupBy(held, ({ event }) => fields(event.value).key).values()]
+  return [...Map.groupBy(held, ({ event }) => fields(event.value).key).values()]
 }
 
 /** `overlapping`: two messages of one queue with the same key were in flight at the same time. */

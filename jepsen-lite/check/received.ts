@@ -8,7 +8,6 @@
  */
 import type { Json } from '../history.ts'
 import type { Anomaly } from '../workload.ts'
-import { groupBy } from './deliveries.ts'
 import { eventsOf, fields, type OperationRecord } from './operations.ts'
 
 export interface Received {
@@ -38,7 +37,7 @@ export function receivedOf(operations: readonly OperationRecord[]): Received[] {
 }
 
 export function checkReceived(queue: string, received: readonly Received[]): Anomaly[] {
-  const messages = groupBy(received, ({ id }) => id)
+  const messages = Map.groupBy(received, ({ id }) => id)
   const strange = messages.get(Number.NaN) ?? []
   messages.delete(Number.NaN)
   const ofMessages = [...messages.values()]
@@ -54,7 +53,7 @@ function unexpected(queue: string, { done }: Received): Anomaly {
 }
 
 function repeated(queue: string, ofMessage: readonly Received[]): Anomaly[] {
-  return [...groupBy(ofMessage, ({ attempt }) => attempt)].flatMap(([attempt, group]) => {
+  return [...Map.groupBy(ofMessage, ({ attempt }) => attempt)].flatMap(([attempt, group]) => {
     const isAttempt = Number.isInteger(attempt) && attempt > 0
     if (isAttempt && (group.length === 1 || group.every(({ isAcked }) => isAcked))) return []
     const how = isAttempt ? `was made ${group.length} times` : 'is not a valid attempt number'

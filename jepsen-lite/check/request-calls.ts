@@ -12,7 +12,6 @@
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly } from '../workload.ts'
-import { groupBy } from './deliveries.ts'
 import { countOf, eventsOf, fields, type OperationRecord } from './operations.ts'
 
 /** The `concurrency` of each responder. */
@@ -25,7 +24,7 @@ export function checkCalls(
   operations: readonly OperationRecord[],
 ): { readonly anomalies: Anomaly[]; readonly counts: Record<string, number> } {
   const runs = history.filter(({ process, f }) => typeof process === 'string' && f === 'run')
-  const byId = groupBy(runs, ({ value }) => fields(value).id ?? null)
+  const byId = Map.groupBy(runs, ({ value }) => fields(value).id ?? null)
   const calls = operations.filter(({ f }) => f === 'call')
   const anomalies = calls.flatMap((call) => {
     const { id = null, kind } = fields(call.invoke.value)

@@ -14,7 +14,6 @@
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { groupBy } from './deliveries.ts'
 import {
   countOf,
   eventsOf,
@@ -56,7 +55,7 @@ export function checkRequestReply(
 ): CheckResult {
   const operations = operationsOf(history)
   const serves = history.filter(({ process, f }) => typeof process === 'string' && f === 'serve')
-  const byId = groupBy(serves, ({ value }) => fields(value).id ?? null)
+  const byId = Map.groupBy(serves, ({ value }) => fields(value).id ?? null)
   const requests = operations.filter(({ f }) => f === 'request').flatMap((each) => requestsOf(each, byId))
   const anomalies = [...requests.flatMap(checkRequest), ...unrequested(requests, byId), ...operations.flatMap(unheard)]
   const are = (as: string) => requests.filter((each) => each.as === as)

@@ -9,7 +9,7 @@
  */
 import type { Event } from '../history.ts'
 import type { Anomaly } from '../workload.ts'
-import { type Delivery, groupBy, type Placed } from './deliveries.ts'
+import type { Delivery, Placed } from './deliveries.ts'
 import { timeOf } from './operations.ts'
 
 export function checkReturns(
@@ -22,7 +22,7 @@ export function checkReturns(
   const began = eventsNamed(history, 'subscribe')
   const closed = eventsNamed(history, 'closed')
   const attempts = new Map(deliveries.map((each) => [attemptKey(each, each.attempt), each]))
-  for (const [consumer, rows] of groupBy(deliveries, (each) => each.consumer)) {
+  for (const [consumer, rows] of Map.groupBy(deliveries, (each) => each.consumer)) {
     if (isDelayed(rows[0]!.queue)) continue
     let latest: { readonly delivery: Delivery; readonly placed: Placed } | undefined
     for (const delivery of rows) {

@@ -4,7 +4,7 @@
  * every workload hold for each round separately. The rules here hold across rounds.
  */
 import type { Anomaly } from '../workload.ts'
-import { type Delivery, groupBy } from './deliveries.ts'
+import type { Delivery } from './deliveries.ts'
 
 export function roundOf({ queue }: Delivery): number {
   return Number(queue.split(' ')[1])
@@ -18,7 +18,7 @@ export function queueOf({ queue }: Delivery): string {
 /** `dropped`: all queues are empty, though no consumer began to ack or move the message in its last observed round. */
 export function droppedRounds(deliveries: readonly Delivery[], finish: readonly string[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const [message, group] of groupBy(deliveries, ({ message }) => message)) {
+  for (const [message, group] of Map.groupBy(deliveries, ({ message }) => message)) {
     const last = group.reduce((max, delivery) => Math.max(max, roundOf(delivery)), 0)
     const ofLast = group.filter((delivery) => roundOf(delivery) === last)
     if (ofLast.some(({ settle }) => settle !== undefined && finish.includes(settle.as))) continue
@@ -31,7 +31,7 @@ export function droppedRounds(deliveries: readonly Delivery[], finish: readonly 
 /** `revived`: a message returned as a dead letter after the cluster had confirmed its ack or move. */
 export function revivals(deliveries: readonly Delivery[], finish: readonly string[]): Anomaly[] {
   const anomalies: Anomaly[] = []
-  for (const [message, group] of groupBy(deliveries, ({ message }) => message)) {
+  for (const [message, group] of Map.groupBy(deliveries, ({ message }) => message)) {
     const done = group.find(({ settle, settled }) => settled !== undefined && finish.includes(settle?.as ?? ''))
     if (done === undefined) continue
     const late = group.find((delivery) => roundOf(delivery) > roundOf(done))

@@ -7,7 +7,7 @@
  */
 import { type Event, NEMESIS } from '../history.ts'
 import type { Anomaly, CheckContext, CheckResult } from '../workload.ts'
-import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy } from './deliveries.ts'
+import { anomaliesOf, type Delivery, deliveriesOf, drops } from './deliveries.ts'
 import {
   countOf,
   drainedFrom,
@@ -42,7 +42,7 @@ const TOLERANCE_MS = 50
 export function checkSchedules(history: readonly Event[], { concurrency }: CheckContext): CheckResult {
   const operations = operationsOf(history)
   const deliveries = deliveriesOf(history)
-  const runs = [...groupBy(deliveries, ({ message }) => message).values()].map(([first]) => runOf(first!))
+  const runs = [...Map.groupBy(deliveries, ({ message }) => message).values()].map(([first]) => runOf(first!))
   const drained = isDrained(operations, concurrency)
   const areClocksRight = !history.some(({ process, f }) => process === NEMESIS && f === 'clock')
   // The shared checks need a unique id for each message, so identify each run by its schedule and due time.
@@ -51,8 +51,8 @@ export function checkSchedules(history: readonly Event[], { concurrency }: Check
     return { ...delivery, id: `run at ${dueMs} of schedule ${delivery.id} (${series})` }
   })
   const anomalies = anomaliesOf(byDueTime)
-  const calls = groupBy(operations, ({ invoke }) => fields(invoke.value).id)
-  for (const [id, ofSchedule] of groupBy(runs, ({ delivery }) => delivery.id)) {
+  const calls = Map.groupBy(operations, ({ invoke }) => fields(invoke.value).id)
+  for (const [id, ofSchedule] of Map.groupBy(runs, ({ delivery }) => delivery.id)) {
     anomalies.push(...anomaliesOfSchedule(ofSchedule, calls.get(id) ?? [], areClocksRight))
   }
   if (drained) {
@@ -84,7 +84,7 @@ function anomaliesOfSchedule(runs: readonly Run[], calls: readonly OperationReco
   const sets = calls.filter(({ f, type }) => f === 'schedule' && type !== 'fail')
   if (sets.length === 0) return [anomaly('unexpected', 'it has run, though it was never set', runs.slice(0, 1))]
   const definition = sets[0]!.invoke.value as Definition
-  const allSeries = [...groupBy(runs, ({ series }) => series).values()]
+  const allSeries = [...Map.groupBy(runs, ({ series }) => series).values()]
   const anomalies = allSeries.flatMap((series) => wrongSteps(series, definition, areClocksRight))
   // A call that set the schedule and has an unknown outcome may take effect after the schedule's removal.
   const lateSets = sets.filter(({ type }) => type === 'info').length
@@ -135,11 +135,11 @@ function revivedRuns(runs: readonly Run[], removal: OperationRecord): Anomaly[] 
 
 /** `lost`: a schedule's run was never delivered, although the cluster reported that run or delivered a later one. */
 function lostRuns(history: readonly Event[], runs: readonly Run[]): Anomaly[] {
-  const delivered = groupBy(runs, ({ series }) => series)
+  const delivered = Map.groupBy(runs, ({ series }) => series)
   const known = [...history.filter(({ f }) => f === 'ran'), ...runs.map(({ delivery }) => delivery.event)].map(
     (event) => ({ ...partsOf(String(fields(event.value).message)), event }),
   )
-  return [...groupBy(known, ({ series }) => series)].flatMap(([series, group]) => {
+  return [...Map.groupBy(known, ({ series }) => series)].flatMap(([series, group]) => {
     const { number: count, event } = group.reduce((last, each) => (each.number > last.number ? each : last))
     const missing = count - (delivered.get(series)?.length ?? 0)
     if (missing <= 0) return []

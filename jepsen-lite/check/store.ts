@@ -6,7 +6,6 @@
  */
 import type { Event } from '../history.ts'
 import type { Anomaly, CheckContext, CheckResult } from '../workload.ts'
-import { groupBy } from './deliveries.ts'
 import { Budget, type Interval, linearize, type Model } from './linearizable.ts'
 import { countOf, eventsOf, fields, isDrained, type OperationRecord, operationsOf, resultOf } from './operations.ts'
 
@@ -45,11 +44,11 @@ type Change = Entry & { readonly revision: number; readonly watcher: string; rea
 export function checkStore(history: readonly Event[], { concurrency }: CheckContext): CheckResult {
   const operations = operationsOf(history)
   const steps = stepsOf(history, operations)
-  const byKey = groupBy(steps, ({ key }) => key)
+  const byKey = Map.groupBy(steps, ({ key }) => key)
   const changes = history
     .filter(({ f }) => f === 'change')
     .map(({ value, process, index }) => ({ ...(value as Entry), watcher: process, event: index }) as Change)
-  const byWatcher = groupBy(changes, ({ watcher }) => watcher)
+  const byWatcher = Map.groupBy(changes, ({ watcher }) => watcher)
   const verdicts = [...byKey].map(([key, ofKey]) => linearizeKey(key, ofKey))
   const anomalies = [
     ...verdicts.filter((verdict) => typeof verdict === 'object'),
@@ -73,7 +72,7 @@ export function checkStore(history: readonly Event[], { concurrency }: CheckCont
 
 /** Leaves out the operations that neither had an effect nor saw anything. */
 function stepsOf(history: readonly Event[], operations: readonly OperationRecord[]): Step[] {
-  const calls = groupBy(
+  const calls = Map.groupBy(
     history.filter(({ f }) => f === 'call'),
     ({ process }) => process,
   )
@@ -131,7 +130,7 @@ function forks(steps: readonly Step[], changes: readonly Change[]): Anomaly[] {
   const results = steps.flatMap(({ key, value = null, revision, record }) =>
     typeof revision === 'number' ? [{ key, value, revision, event: record.end!.index }] : [],
   )
-  return [...groupBy([...results, ...changes], ({ revision }) => revision)].flatMap(([revision, seen]) => {
+  return [...Map.groupBy([...results, ...changes], ({ revision }) => revision)].flatMap(([revision, seen]) => {
     const first = seen[0]!
     const other = seen.find(({ key, value }) => key !== first.key || value !== first.value)
     if (other === undefined) return []

@@ -7,7 +7,7 @@
  */
 import type { Event, Json } from '../history.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { anomaliesOf, type Delivery, deliveriesOf, drops, groupBy, unexpectedDeliveries } from './deliveries.ts'
+import { anomaliesOf, type Delivery, deliveriesOf, drops, unexpectedDeliveries } from './deliveries.ts'
 import {
   countOf,
   drainedFrom,
@@ -62,7 +62,7 @@ export function checkStream(history: readonly Event[], { concurrency, groups }: 
   const operations = operationsOf(history)
   const readers = readersOf(history)
   const deliveries = deliveriesOf(history)
-  const sightings = groupBy(
+  const sightings = Map.groupBy(
     [...readers.values()].flatMap(({ rows }) => rows).sort((a, b) => a.offset - b.offset || a.event - b.event),
     ({ offset }) => offset,
   )
@@ -70,8 +70,8 @@ export function checkStream(history: readonly Event[], { concurrency, groups }: 
   const writes = operations.filter(({ f }) => f === 'append' || f === 'publish')
   const log: Log = {
     rows,
-    byId: groupBy(rows, ({ id }) => id),
-    byKey: groupBy(rows, ({ key }) => key),
+    byId: Map.groupBy(rows, ({ id }) => id),
+    byKey: Map.groupBy(rows, ({ key }) => key),
     writes: new Map(writes.map((write) => [fields(write.invoke.value).id!, write])),
   }
   const conflicts = writes.filter((write) => resultFields(write).actual !== undefined)

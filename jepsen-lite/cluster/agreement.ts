@@ -49,7 +49,7 @@ export function checkAgreement(statuses: ReadonlyMap<string, NodeStatus | undefi
     descriptions.push(`${id} ${stateHash} at ${appliedIndex}${isInDoubt ? ', in doubt' : ''}${lacks}`)
     // A node that may have lost data does not count as a replica yet.
     if (member === 'none' || isInDoubt || missingBodies !== 0) isRecovered = false
-    hashes.set(appliedIndex, (hashes.get(appliedIndex) ?? new Set()).add(stateHash))
+    hashes.getOrInsertComputed(appliedIndex, () => new Set()).add(stateHash)
   }
   const diverged = [...hashes.values()].some(({ size }) => size > 1)
   const [[index, [hash] = []] = []] = hashes

@@ -82,9 +82,7 @@ export function rollBack({ dataDir, journal: folder, random }: RollBackOptions):
 function byInode(writes: readonly Write[]): Map<number, Write[]> {
   const files = new Map<number, Write[]>()
   for (const write of writes) {
-    const ofFile = files.get(write.inode)
-    if (ofFile === undefined) files.set(write.inode, [write])
-    else ofFile.push(write)
+    files.getOrInsert(write.inode, []).push(write)
   }
   return files
 }
@@ -98,8 +96,7 @@ function drawPersistence({ pieces }: Write, random: Random): Reached {
   const decided = new Map<number, boolean>()
   const by = (sectors: number) => (sector: number) => {
     const unit = Math.floor(sector / sectors)
-    if (!decided.has(unit)) decided.set(unit, random.chance(0.5))
-    return decided.get(unit) === true
+    return decided.getOrInsertComputed(unit, () => random.chance(0.5))
   }
   const roll = random.next()
   if (roll < 0.4) return () => false

@@ -30,8 +30,7 @@ export class HostPool implements ClientPool {
     const node = nodes[slot % nodes.length]!
     const child = this.#cluster.processOf(node)
     if (child === undefined) throw new Error(`${node} is down`)
-    const host = this.#hosts.get(child) ?? new WorkerProcess(this.#options, child)
-    this.#hosts.set(child, host)
+    const host = this.#hosts.getOrInsertComputed(child, () => new WorkerProcess(this.#options, child))
     await host.open(process, slot)
     return {
       get isAlive() {

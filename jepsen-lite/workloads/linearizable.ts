@@ -155,8 +155,7 @@ class LinearizableClient implements WorkloadClient {
   /** Declares a queue once. If that fails, the next call tries again. */
   #declareOne(queue: Queue): Promise<void> {
     const { name } = queue
-    const declared = this.#declared.get(name) ?? queue.declare().then(() => queue.bind(name))
-    this.#declared.set(name, declared)
+    const declared = this.#declared.getOrInsertComputed(name, () => queue.declare().then(() => queue.bind(name)))
     declared.catch(() => {
       if (this.#declared.get(name) === declared) this.#declared.delete(name)
     })

@@ -143,9 +143,9 @@ export class LoginThrottle {
   enqueue<T>(address: string, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#checkCapacity(address)
-      const queue = this.#queues.get(address) ?? []
-      queue.push({ run: () => work().then(resolve, reject), sinceMs: this.#clock.now() })
-      this.#queues.set(address, queue)
+      this.#queues
+        .getOrInsert(address, [])
+        .push({ run: () => work().then(resolve, reject), sinceMs: this.#clock.now() })
       if (this.#running < this.#limits.runningMax) void this.#drain()
     })
   }

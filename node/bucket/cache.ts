@@ -103,9 +103,8 @@ export class DownloadCache {
   pin(sizes: Sizes): void {
     this.#pinnedBytes += this.bytesToPin(sizes)
     for (const [key, bytes] of sizes) {
-      const pin = this.#pins.get(key) ?? { count: 0, bytes: bytes + ENTRY_BYTES }
+      const pin = this.#pins.getOrInsertComputed(key, () => ({ count: 0, bytes: bytes + ENTRY_BYTES }))
       pin.count++
-      this.#pins.set(key, pin)
       this.#unlist(key)
     }
   }

@@ -80,10 +80,7 @@ export class Reservations {
   }
 
   #add(key: Reservation['key'], sizes: Sizes, queue: Set<Reservation>): Reservation {
-    let grant!: () => void
-    const granted = new Promise<void>((resolve) => {
-      grant = resolve
-    })
+    const { promise: granted, resolve: grant } = Promise.withResolvers<void>()
     const reservation = { key, sizes, granted, grant, isGranted: false, users: 0, renewedMs: this.#context.clock.now() }
     this.#all.set(key, reservation)
     const isCached = [...sizes.keys()].every((each) => this.#cache.get(each) !== undefined)

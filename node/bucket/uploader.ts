@@ -113,8 +113,7 @@ export class Uploader {
 
   #ageIn(since: WeakMap<StreamSegment, number>, segment: StreamSegment): number {
     const nowMs = this.#options.clock.now()
-    if (!since.has(segment)) since.set(segment, nowMs)
-    return nowMs - since.get(segment)!
+    return nowMs - since.getOrInsert(segment, nowMs)
   }
 
   #beginNext(): void {

@@ -81,11 +81,7 @@ export class BodyRepair {
 
   /** Starts to fetch a lost log entry from peers. `done` is called when it is stored here, or is no longer needed. */
   want(index: LogIndex, done?: () => void): void {
-    let wanted = this.#wanted.get(index)
-    if (wanted === undefined) {
-      wanted = { sinceMs: this.#options.clock.now(), waiters: [] }
-      this.#wanted.set(index, wanted)
-    }
+    const wanted = this.#wanted.getOrInsertComputed(index, () => ({ sinceMs: this.#options.clock.now(), waiters: [] }))
     if (done !== undefined) wanted.waiters.push(done)
     this.#start()
   }

@@ -169,8 +169,7 @@ export class DefinitionsCopy {
     for (const each of objects) {
       const copy = (each instanceof Queue ? queues : streams).get(each.name)
       const target = copy instanceof Queue && copy.settings.deadLetter
-      if (typeof target === 'string')
-        deadLetterSources.set(target, (deadLetterSources.get(target) ?? new Set()).add(copy as Queue))
+      if (typeof target === 'string') deadLetterSources.getOrInsertComputed(target, () => new Set()).add(copy as Queue)
       yield
     }
   }

@@ -37,8 +37,8 @@ export class Coordinator {
   }
 
   watch(group: string, onChange: () => void): () => void {
-    const watchers = this.#watchers.get(group) ?? new Set()
-    this.#watchers.set(group, watchers.add(onChange))
+    const watchers = this.#watchers.getOrInsertComputed(group, () => new Set())
+    watchers.add(onChange)
     return () => {
       if (watchers.delete(onChange) && watchers.size === 0) this.#watchers.delete(group)
     }

@@ -137,8 +137,10 @@ export class CronTimes {
 function formatOf(timeZone: string): Intl.DateTimeFormat {
   const key = timeZone.toLowerCase()
   try {
-    if (!formats.has(key)) formats.set(key, new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }))
-    return formats.get(key)!
+    return formats.getOrInsertComputed(
+      key,
+      () => new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }),
+    )
   } catch {
     throw new MeshError('Validation', `'${timeZone}' is not a known time zone, such as 'Europe/Berlin'`)
   }

@@ -120,8 +120,7 @@ export class ScheduleRunner {
    * Otherwise a later pass continues the work, so that many missed runs of one schedule do not delay other schedules.
    */
   *#advance(schedule: Schedule, nowMs: number): Generator<undefined> {
-    const work = this.#unfinished.get(schedule) ?? this.#frameFor(schedule, nowMs)
-    this.#unfinished.set(schedule, work)
+    const work = this.#unfinished.getOrInsertComputed(schedule, () => this.#frameFor(schedule, nowMs))
     for (let steps = 0; steps < STEPS_PER_PASS; steps++) {
       const { done, value: frame } = work.next()
       if (done) {

@@ -154,10 +154,7 @@ export class RequestStats {
    */
   async metrics(listeners: Iterable<Listener>, node: string): Promise<RequestMetrics> {
     const rows = new Map<RequestCounts, { inFlight: number; responders: number }>()
-    const rowOf = (counts: RequestCounts) => {
-      if (!rows.has(counts)) rows.set(counts, { inFlight: 0, responders: 0 })
-      return rows.get(counts)!
-    }
+    const rowOf = (counts: RequestCounts) => rows.getOrInsertComputed(counts, () => ({ inFlight: 0, responders: 0 }))
     await inSlices(this.#clock, this.#records.values(), (record) => {
       if (record.load.inFlight > 0) rowOf(record.total).inFlight += record.load.inFlight
     })

@@ -73,17 +73,15 @@ export async function listServices(
   const keyOf = keyFor(sortKeys, query.sort ?? 'name')
   const reports = await members.requests(query.search ?? '')
   const groups = new Map<string, Group>()
-  const groupOf = (pattern: string) => {
-    if (!groups.has(pattern)) groups.set(pattern, { pattern, listeners: [], sums: none })
-    return groups.get(pattern)!
-  }
+  const groupOf = (pattern: string) =>
+    groups.getOrInsertComputed(pattern, () => ({ pattern, listeners: [], sums: none }))
   const byListener = new Map<number, Sums>()
   for (const report of reports.values()) {
     await inSlices(clock, report?.listeners ?? [], (row) => {
       const group = groupOf(row.pattern)
       if (group.sums === none) group.sums = new Sums()
-      if (!byListener.has(row.listener)) byListener.set(row.listener, new Sums())
-      for (const sums of [group.sums, byListener.get(row.listener)!]) sums.add(row, report!.seconds)
+      const own = byListener.getOrInsertComputed(row.listener, () => new Sums())
+      for (const sums of [group.sums, own]) sums.add(row, report!.seconds)
     })
   }
   const fits = searching(query.search)

@@ -178,11 +178,10 @@ export class PageStore {
 
   /** Queues these pages for the background repair, which checks them and fetches those that are not intact. */
   want(segment: StreamSegment, from: number, to: number): void {
-    const known = this.#missing.get(segment.name) ?? { segment, from, to }
+    const known = this.#missing.getOrInsert(segment.name, { segment, from, to })
     if (segment.pages > known.segment.pages) known.segment = segment
     known.from = Math.min(known.from, from)
     known.to = Math.max(known.to, to)
-    this.#missing.set(segment.name, known)
     if (this.#isRepairing) return
     this.#isRepairing = true
     this.#repair().catch(this.#options.onFatal)

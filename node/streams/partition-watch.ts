@@ -30,9 +30,8 @@ export class PartitionWatch {
 
   /** Calls the listener after each change of the stream. Returns a function that ends this. */
   add(name: string, listener: StreamListener): () => void {
-    const watched = this.#watched.get(name) ?? { listeners: new Set(), seen: undefined }
+    const watched = this.#watched.getOrInsertComputed(name, () => ({ listeners: new Set(), seen: undefined }))
     watched.listeners.add(listener)
-    this.#watched.set(name, watched)
     return () => {
       if (watched.listeners.delete(listener) && watched.listeners.size === 0) this.#watched.delete(name)
     }

@@ -134,7 +134,7 @@ describe('the check of purity', () => {
     ['const world = globalThis', 'globalThis'],
   ])('rejects %s', (text, what) => {
     expect(checkPurity(sourcesOf({ 'node/machine/x.ts': text })).join('\n')).toMatch(
-      new RegExp(`has ${what.replace(/[()]/g, '\\$&')}(\n|$)`),
+      new RegExp(`has ${RegExp.escape(what)}(\n|$)`),
     )
   })
 

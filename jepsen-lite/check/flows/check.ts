@@ -7,7 +7,6 @@
 
 import type { Event, Json } from '../../history.ts'
 import type { Anomaly, CheckResult } from '../../workload.ts'
-import { groupBy } from '../deliveries.ts'
 import { countOf, eventsOf, fields, isDrained, operationsOf, resultOf, timeOf } from '../operations.ts'
 
 /** A job and its descendants, as the operation `flow` records them. The job's handler rejects it if `rejects` is set. */
@@ -39,12 +38,12 @@ export function checkFlows(history: readonly Event[], { concurrency }: { readonl
   const operations = operationsOf(history)
   const drained = isDrained(operations, concurrency)
   const byJob = (kind: string) =>
-    groupBy(
+    Map.groupBy(
       history.filter(({ f }) => f === kind),
       ({ value }) => fields(value).job,
     )
   const [runs, deaths] = [byJob('run'), byJob('dead')]
-  const cancels = groupBy(
+  const cancels = Map.groupBy(
     operations.filter(({ f }) => f === 'cancel'),
     ({ invoke }) => fields(invoke.value).job,
   )

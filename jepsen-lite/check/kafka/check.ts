@@ -4,7 +4,6 @@
  */
 import type { Event } from '../../history.ts'
 import type { Anomaly, CheckContext, CheckResult } from '../../workload.ts'
-import { groupBy } from '../deliveries.ts'
 import { countOf, eventsOf, fields, isDrained, type OperationRecord, operationsOf, resultOf } from '../operations.ts'
 import { isAborted, isTransaction, type Log, logOf, type Place, type Write } from './log.ts'
 import { COMPACTED, Code, keyOf, type Page, type Row, topicOf } from './model.ts'
@@ -228,8 +227,7 @@ function confirmedBefore({ writes }: Log): (partition: string, event: number) =>
   )
   const rising = new Map<string, Place[]>()
   for (const place of confirmations.sort((a, b) => a.event - b.event)) {
-    const known = rising.get(place.partition) ?? []
-    rising.set(place.partition, known)
+    const known = rising.getOrInsert(place.partition, [])
     if (place.offset > (known.at(-1)?.offset ?? -1)) known.push(place)
   }
   return (partition, event) => {
@@ -245,7 +243,10 @@ function confirmedBefore({ writes }: Log): (partition: string, event: number) =>
 function reorderings(log: Log): Anomaly[] {
   const lastConfirmed = confirmedBefore(log)
   const anomalies: Anomaly[] = []
-  for (const writes of groupBy(log.writes, ({ operation, partition }) => `${operation.from} ${partition}`).values()) {
+  for (const writes of Map.groupBy(
+    log.writes,
+    ({ operation, partition }) => `${operation.from} ${partition}`,
+  ).values()) {
     const { operation, partition } = writes[0]!
     let before = lastConfirmed(partition, operation.from)
     for (const place of writes.flatMap(({ ids }) => ids.flatMap((id) => log.placesOf.get(id)?.[0] ?? []))) {

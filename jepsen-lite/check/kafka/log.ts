@@ -3,7 +3,6 @@
  * and fetches.
  */
 import type { Event } from '../../history.ts'
-import { groupBy } from '../deliveries.ts'
 import { fields, type OperationRecord } from '../operations.ts'
 import { type Batch, type BatchResult, outcomeOf, type Page } from './model.ts'
 
@@ -59,13 +58,13 @@ export function logOf(history: readonly Event[], operations: readonly OperationR
   for (const { partition, rows, isCommitted, event } of pages) {
     for (const [offset, id] of rows) {
       add(partition, offset, id, event)
-      if (!read.has(id)) read.set(id, event)
-      if (isCommitted && !readCommitted.has(id)) readCommitted.set(id, event)
+      read.getOrInsert(id, event)
+      if (isCommitted) readCommitted.getOrInsert(id, event)
     }
   }
   const sorted = [...placesOf.values()].flat().sort((a, b) => a.offset - b.offset)
   const writeOf = new Map(writes.flatMap((write) => write.ids.map((id) => [id, write] as const)))
-  const places = groupBy(sorted, ({ partition }) => partition)
+  const places = Map.groupBy(sorted, ({ partition }) => partition)
   const mayBeDeleted = new Set(history.flatMap(({ f, value }) => (f === 'deleting' ? [Number(value)] : [])))
   return { operations, writes, writeOf, pages, places, placesOf, read, readCommitted, mayBeDeleted }
 }

@@ -6,7 +6,6 @@
  */
 import type { Event, Json } from '../../history.ts'
 import type { Anomaly, CheckContext, CheckResult } from '../../workload.ts'
-import { groupBy } from '../deliveries.ts'
 import { countOf, eventsOf, fields, isDrained, operationsOf, resultOf } from '../operations.ts'
 
 export function checkBullmq(
@@ -16,7 +15,7 @@ export function checkBullmq(
   const operations = operationsOf(history)
   const drained = isDrained(operations, concurrency)
   const adds = new Map(operations.filter(({ f }) => f === 'add').map((add) => [fields(add.invoke.value).id, add]))
-  const jobs = groupBy(history.flatMap(resultsOf), ({ id }) => id)
+  const jobs = Map.groupBy(history.flatMap(resultsOf), ({ id }) => id)
   const anomalies: Anomaly[] = []
   for (const id of new Set([...adds.keys(), ...jobs.keys()])) {
     const [add, rows] = [adds.get(id), jobs.get(id) ?? []]

@@ -7,7 +7,7 @@
  */
 import type { Event, Json } from '../../history.ts'
 import type { Anomaly, CheckContext, CheckResult } from '../../workload.ts'
-import { type Delivery, deliveriesOf, groupBy, losses, unexpectedDeliveries } from '../deliveries.ts'
+import { type Delivery, deliveriesOf, losses, unexpectedDeliveries } from '../deliveries.ts'
 import { countOf, eventsOf, fields, isDrained, type OperationRecord, operationsOf, resultOf } from '../operations.ts'
 import { checkStream, type Row } from '../stream.ts'
 import { counterAnomalies, countIn } from './counter.ts'
@@ -73,7 +73,7 @@ function asStreamHistory(history: readonly Event[]): Event[] {
 }
 
 function replaysOf(history: readonly Event[], operations: readonly OperationRecord[]): Replay[] {
-  const pages = groupBy(
+  const pages = Map.groupBy(
     history.filter(({ f }) => f === 'messages'),
     ({ process }): Json => process,
   )

@@ -7,7 +7,7 @@
  */
 import type { Event } from '../../history.ts'
 import type { Anomaly } from '../../workload.ts'
-import { corruptions, type Delivery, duplicates, groupBy, repeatedAttempts } from '../deliveries.ts'
+import { corruptions, type Delivery, duplicates, repeatedAttempts } from '../deliveries.ts'
 import { fields, timeOf } from '../operations.ts'
 
 export const STREAM = 'events'
@@ -22,7 +22,7 @@ export function receiptAnomalies(
   drained: boolean,
 ): Anomaly[] {
   const polls = new Map(history.filter(({ f }) => f === 'poll').map((event) => [event.process, event]))
-  const messages = [...groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()]
+  const messages = [...Map.groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`).values()]
   return [
     ...corruptions(deliveries),
     ...duplicates(deliveries),

@@ -4,7 +4,7 @@
  */
 import type { Json } from '../../history.ts'
 import type { Anomaly } from '../../workload.ts'
-import { type Delivery, groupBy, type Placed, reorderings } from '../deliveries.ts'
+import { type Delivery, type Placed, reorderings } from '../deliveries.ts'
 import { fields, timeOf } from '../operations.ts'
 
 interface Stored {
@@ -19,8 +19,8 @@ interface Stored {
  * id.
  */
 export function groupAnomalies(deliveries: readonly Delivery[], places: ReadonlyMap<Json, Placed>): Anomaly[] {
-  return [...groupBy(deliveries, ({ event }) => fields(event.value).group).values()].flatMap((ofGroup) => {
-    const stored = [...groupBy(ofGroup, ({ message }) => message).values()].map(storedOf).sort(bySequence)
+  return [...Map.groupBy(deliveries, ({ event }) => fields(event.value).group).values()].flatMap((ofGroup) => {
+    const stored = [...Map.groupBy(ofGroup, ({ message }) => message).values()].map(storedOf).sort(bySequence)
     const rows = stored.flatMap(({ last: delivery }) => {
       const placed = places.get(delivery.id)
       return placed === undefined ? [] : [{ delivery, placed }]
@@ -50,7 +50,7 @@ function overtakings(deliveries: readonly Delivery[], stored: readonly Stored[])
   const longest: Stored[] = []
   for (const each of stored) longest.push(each.keptUntil < (longest.at(-1)?.keptUntil ?? 0) ? longest.at(-1)! : each)
   const anomalies: Anomaly[] = []
-  for (const received of groupBy(deliveries, ({ consumer }) => consumer).values()) {
+  for (const received of Map.groupBy(deliveries, ({ consumer }) => consumer).values()) {
     let before: number | undefined
     for (const { message, queue, event } of received) {
       const position = positions.get(message)!

@@ -10,7 +10,7 @@
  */
 import type { Event } from '../../history.ts'
 import type { Anomaly } from '../../workload.ts'
-import { type Delivery, deliveriesOf, groupBy } from '../deliveries.ts'
+import { type Delivery, deliveriesOf } from '../deliveries.ts'
 import { fields, timeOf } from '../operations.ts'
 
 /** A margin for the rounding of the cluster's time, and for differences between the clocks of processes. */
@@ -32,12 +32,12 @@ export interface Receipt extends Delivery {
 
 export function receiptsOf(history: readonly Event[]): Receipt[] {
   const polls = new Map(history.filter(({ f }) => f === 'poll').map((event) => [event.process, event]))
-  const steps = groupBy(
+  const steps = Map.groupBy(
     history.filter(({ f }) => f === 'change' || f === 'changed' || f === 'unchanged'),
     ({ process, value }) => `${process} ${fields(value).message}`,
   )
   const deliveries = deliveriesOf(history)
-  const attempts = groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`)
+  const attempts = Map.groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`)
   const stepsOf = ({ consumer, message }: Delivery) => steps.get(`${consumer} ${message}`) ?? []
   return deliveries.map((delivery) => {
     const { queue, message, attempt } = delivery
@@ -111,7 +111,7 @@ export function deniedHandles(receipts: readonly Receipt[]): Anomaly[] {
 
 /** Pairs each delivery with every later delivery of the same message. */
 function pairsOf(receipts: readonly Receipt[]): (readonly [Receipt, Receipt])[] {
-  return [...groupBy(receipts, ({ queue, message }) => `${queue} ${message}`).values()].flatMap((all) =>
+  return [...Map.groupBy(receipts, ({ queue, message }) => `${queue} ${message}`).values()].flatMap((all) =>
     all.flatMap((first) => all.filter(({ attempt }) => attempt > first.attempt).map((next) => [first, next] as const)),
   )
 }

@@ -68,9 +68,7 @@ export class ClusterLinks implements Links {
 
   #open(from: string, to: string, random: Random): Direction {
     const name = nameOf(from, to)
-    const direction = this.#directions.get(name) ?? new Direction(from, to, random.fork(name).next)
-    this.#directions.set(name, direction)
-    return direction
+    return this.#directions.getOrInsertComputed(name, () => new Direction(from, to, random.fork(name).next))
   }
 
   #sum(counter: (direction: Direction) => number): number {

@@ -34,9 +34,7 @@ export function linesOf(operations: Operations, concurrency: number): Line[] {
   const lineOf = (process: number | string) => {
     // If a consumer's client was lost, the new consumer has the same name with another number.
     const key = typeof process === 'number' ? process % Math.max(1, concurrency) : process.replace(/#\d+$/, '')
-    const line = lines.get(key) ?? { name: String(key), spans: [], emitted: [] }
-    lines.set(key, line)
-    return line
+    return lines.getOrInsertComputed(key, () => ({ name: String(key), spans: [], emitted: [] }))
   }
   for (const span of operations.spans) lineOf(span.process).spans.push(span)
   for (const { process, time } of operations.emitted) lineOf(process).emitted.push(time)

@@ -92,9 +92,7 @@ export function errorTable(history: readonly Event[]): Markup {
   for (const { process, type, f, error } of history) {
     if (error === undefined || process === NEMESIS) continue
     const key = JSON.stringify([f, type, error.replace(/\d+/g, '#')])
-    const known = errors.get(key)
-    if (known === undefined) errors.set(key, { f, type, error, number: 1 })
-    else known.number++
+    errors.getOrInsert(key, { f, type, error, number: 0 }).number++
   }
   const sorted = [...errors.values()].sort((a, b) => b.number - a.number)
   if (sorted.length === 0) return html`<p class="note">No operation ended with an error.</p>`

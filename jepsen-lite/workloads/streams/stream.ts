@@ -266,9 +266,10 @@ class StreamClient implements WorkloadClient {
     const queue = queueOf(group)
     const decide = () => ({ as: 'ack' }) as const
     const options = { client: this.#client, emit, queue, pattern: undefined, prefetch: PREFETCH, decide }
-    const consumer = this.#consumers.get(group) ?? new RecordingConsumer({ ...options, name: `${process} ${queue}` })
-    this.#consumers.set(group, consumer)
-    return consumer
+    return this.#consumers.getOrInsertComputed(
+      group,
+      () => new RecordingConsumer({ ...options, name: `${process} ${queue}` }),
+    )
   }
 
   /** Waits until both groups and the follower have reached the end of the stream. */

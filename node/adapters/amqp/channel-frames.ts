@@ -45,12 +45,11 @@ export class ChannelFrames {
   #channel: ReceivingChannel | undefined
   /** The number of methods that the channel has received and not finished. */
   #pending = 0
-  #onDrained = () => {}
   /**
    * Resolves when the channel's pending methods have finished. Set as soon as either side has begun to close the
    * channel.
    */
-  #draining: Promise<void> | undefined
+  #draining: PromiseWithResolvers<void> | undefined
   #closing: Promise<void> | undefined
   /**
    * The `channel.close` method that reports an error to the client. Once this field is set, the node ignores all frames
@@ -110,11 +109,9 @@ export class ChannelFrames {
 
   /** Accepts no further methods. Resolves when those that came before are finished. */
   drain(): Promise<void> {
-    this.#draining ??= new Promise((resolve) => {
-      this.#onDrained = resolve
-      if (this.#pending === 0) resolve()
-    })
-    return this.#draining
+    this.#draining ??= Promise.withResolvers()
+    if (this.#pending === 0) this.#draining.resolve()
+    return this.#draining.promise
   }
 
   /** Drains the channel, and resolves when it has requeued its unacknowledged messages. Never rejects. */
@@ -165,7 +162,7 @@ export class ChannelFrames {
   }
 
   #finished(bytes: number): void {
-    if (--this.#pending === 0) this.#onDrained()
+    if (--this.#pending === 0) this.#draining?.resolve()
     this.#context.addPendingBytes(-bytes)
   }
 

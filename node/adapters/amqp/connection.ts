@@ -117,10 +117,7 @@ export class AmqpConnection {
     const { clock } = options
     this.#largeBodies = new LargeBodies(options.largeBodies)
     this.#share = new BudgetShare(options.requestBudget)
-    let closed = () => {}
-    const isClosed = new Promise<void>((resolve) => {
-      closed = resolve
-    })
+    const { promise: isClosed, resolve: closed } = Promise.withResolvers<void>()
     this.ended = isClosed.then(() => {
       this.#cancelTimer()
       this.#cancelBlockedTimer()

@@ -30,12 +30,11 @@ class KafkaHandler implements ProtocolHandler {
     requireAdvertised(config, port, options.advertise)
     const throttled = new Map<string, Services['warn']>()
     const warn: Services['warn'] = (message, fields) => {
-      const log =
-        throttled.get(message) ??
+      const log = throttled.getOrInsertComputed(message, () =>
         atMostEvery(systemClock, LOG_INTERVAL_MS, (...line: Parameters<Services['warn']>) =>
           config.logger.warn(...line),
-        )
-      throttled.set(message, log)
+        ),
+      )
       log(message, fields)
     }
     this.#services = { host, brokers: new Brokers(host, port), warn }

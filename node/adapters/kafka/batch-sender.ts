@@ -27,10 +27,7 @@ class OpenBatches {
   /** Whether one of the batches was refused. The partition then gets no further batch until `closed` resolves. */
   hasRefusal = false
   readonly refused: RefusedBatch[] = []
-  close = () => {}
-  readonly closed = new Promise<void>((resolve) => {
-    this.close = resolve
-  })
+  readonly closed = Promise.withResolvers<void>()
 }
 
 export class BatchSender {
@@ -57,7 +54,7 @@ export class BatchSender {
    */
   barrierFor(partition: string, isStored: boolean): Promise<void> | undefined {
     const open = this.#open.get(partition)
-    return open !== undefined && (open.hasRefusal || !isStored) ? open.closed : undefined
+    return open !== undefined && (open.hasRefusal || !isStored) ? open.closed.promise : undefined
   }
 
   /** Sends a record batch unconverted; await `barrierFor` first. If it is refused, sends the result of `convert`. */
@@ -99,7 +96,7 @@ export class BatchSender {
       await nextTurn(systemClock)
     }
     this.#open.delete(partition)
-    open.close()
+    open.closed.resolve()
   }
 }
 

@@ -113,10 +113,8 @@ export class KafkaConnection {
       bytesMax: () => (this.#isKnown ? REQUEST_BYTES_MAX : LOGIN_BYTES_MAX),
       admits: (bytes) => this.#admits(bytes),
     }
-    let closed = () => {}
-    this.ended = new Promise<void>((resolve) => {
-      closed = resolve
-    }).then(() => this.#release())
+    const { promise: isClosed, resolve: closed } = Promise.withResolvers<void>()
+    this.ended = isClosed.then(() => this.#release())
     this.#socket = new KafkaSocket(
       socket,
       systemClock,

@@ -14,9 +14,8 @@ export function distinctPartitions<Partition>(
 ): (readonly [name: string, partitions: Partition[]])[] {
   const byName = new Map<string, Map<number, Partition>>()
   for (const [name, partitions] of topics) {
-    const byNumber = byName.get(name) ?? new Map<number, Partition>()
+    const byNumber = byName.getOrInsertComputed(name, () => new Map())
     for (const partition of partitions) byNumber.set(numberOf(partition), partition)
-    byName.set(name, byNumber)
   }
   return [...byName].map(([name, byNumber]) => [name, [...byNumber.values()]])
 }

@@ -156,10 +156,8 @@ export class RedisConnection implements Connection {
       this.#stop.abort()
       if (this.#activity === 'idle') this.#readOn()
     })
-    let closed = () => {}
-    this.ended = new Promise<void>((resolve) => {
-      closed = resolve
-    }).then(() => this.#release())
+    const { promise: isClosed, resolve: closed } = Promise.withResolvers<void>()
+    this.ended = isClosed.then(() => this.#release())
     this.#socket = new RedisSocket(socket, this.#writer, {
       limits: {
         bytesMax: () => (this.login.isNeeded && !this.login.mayUseCertificate ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),

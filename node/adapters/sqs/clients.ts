@@ -42,11 +42,9 @@ export class ClientPool {
       return known.raw
     }
     void this.#close(accessKeyId)
-    const connecting =
-      this.#connecting.get(accessKeyId) ??
-      this.#connect(accessKeyId).finally(() => this.#connecting.delete(accessKeyId))
-    this.#connecting.set(accessKeyId, connecting)
-    return connecting
+    return this.#connecting.getOrInsertComputed(accessKeyId, () =>
+      this.#connect(accessKeyId).finally(() => this.#connecting.delete(accessKeyId)),
+    )
   }
 
   /** Records that an HTTP connection uses the client of this access key, for the list of connections. */

@@ -33,9 +33,8 @@ export function fieldOf(row: unknown, path: readonly string[]): unknown {
 function add(selection: Selection, path: readonly string[]): void {
   let parent = selection
   for (const name of path.slice(0, -1)) {
-    const child = parent.get(name) ?? new Map()
+    const child = parent.getOrInsertComputed(name, () => new Map())
     if (child === true) return
-    parent.set(name, child)
     parent = child
   }
   parent.set(path.at(-1)!, true)

@@ -13,8 +13,7 @@ export class ScanLimiter {
 
   /** Rejects with ApiError if too many scans are waiting. */
   async run(user: string, scan: () => Promise<void>): Promise<void> {
-    const scans = this.#users.get(user) ?? { running: 0, waiting: [] }
-    this.#users.set(user, scans)
+    const scans = this.#users.getOrInsertComputed(user, () => ({ running: 0, waiting: [] }))
     if (scans.running < RUNNING_MAX) scans.running++
     else if (scans.waiting.length < WAITING_MAX) await new Promise<void>((resolve) => scans.waiting.push(resolve))
     else throw unavailable(`${WAITING_MAX} requests of this user are waiting already`)

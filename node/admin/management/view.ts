@@ -105,8 +105,6 @@ export class View {
   }
 
   #namespaceOf(vhost: string): Namespace {
-    const namespace = this.#namespaces.get(vhost) ?? new Namespace(vhost, this.#prefixes)
-    this.#namespaces.set(vhost, namespace)
-    return namespace
+    return this.#namespaces.getOrInsertComputed(vhost, () => new Namespace(vhost, this.#prefixes))
   }
 }

@@ -187,7 +187,7 @@ async function checkSameCluster(
   const nodesOf = new Map<string, string[]>()
   responses.forEach((response, i) => {
     const { clusterId } = response!.value as NodeStatus
-    if (clusterId !== undefined) nodesOf.set(clusterId, [...(nodesOf.get(clusterId) ?? []), processes[i]!.id])
+    if (clusterId !== undefined) nodesOf.getOrInsert(clusterId, []).push(processes[i]!.id)
   })
   if (nodesOf.size < 2) return
   const groups = [...nodesOf].map(([clusterId, ids]) => `${ids.join(' and ')} to ${clusterId}`).join(', ')

@@ -52,10 +52,7 @@ async function answerRequests(
   const { count = Number.POSITIVE_INFINITY } = options
   const { reply } = await import('../../../client/index.ts')
   let answered = 0
-  let finish = () => {}
-  const enough = new Promise<void>((resolve) => {
-    finish = resolve
-  })
+  const { promise: enough, resolve: finish } = Promise.withResolvers<void>()
   await client.respond(pattern, async (request) => {
     const { topic, headers, contentType, raw } = request
     const body = bodyOf(request)

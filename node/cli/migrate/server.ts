@@ -78,9 +78,7 @@ export class Server {
 
   /** Each `lane` has a connection of its own. */
   database(number: number, lane = 0): Database {
-    const database = this.#databases.get(`${number} ${lane}`) ?? new Database(this, number)
-    this.#databases.set(`${number} ${lane}`, database)
-    return database
+    return this.#databases.getOrInsertComputed(`${number} ${lane}`, () => new Database(this, number))
   }
 
   /** Fails at once if the server cannot be reached, or cannot take part in a migration. */

@@ -27,10 +27,7 @@ export function stopRequest(): StopRequest {
 
 function installHandlers(): StopRequest {
   let atMs: number | undefined
-  let resolveMade: (signal: NodeJS.Signals) => void
-  const made = new Promise<NodeJS.Signals>((resolve) => {
-    resolveMade = resolve
-  })
+  const { promise: made, resolve: resolveMade } = Promise.withResolvers<NodeJS.Signals>()
   const onSignal = (signal: NodeJS.Signals): void => {
     atMs ??= performance.now()
     resolveMade(signal)

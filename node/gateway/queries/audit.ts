@@ -48,8 +48,8 @@ export function auditOf<Query extends { readonly what: string; readonly name: st
 }
 
 function isFirstOfKind(session: ClientSession, kind: string): boolean {
-  const kinds = logged.get(session) ?? new Set<string>()
+  const kinds = logged.getOrInsertComputed(session, () => new Set())
   const isFirst = !kinds.has(kind)
-  logged.set(session, kinds.add(kind))
+  kinds.add(kind)
   return isFirst
 }

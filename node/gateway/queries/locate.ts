@@ -116,7 +116,7 @@ async function locateInQueue(
     ? search(source, progress)
     : scan(source, name, progress))
   const positions = new Map<number, number[]>()
-  for (const { index, position } of candidates) positions.set(index, [...(positions.get(index) ?? []), position])
+  for (const { index, position } of candidates) positions.getOrInsert(index, []).push(position)
   const locating = machine.queues.locate(name, positions, filter)
   if (locating === undefined) return undefined
   const copies = candidates.length === 0 ? [] : await runInSlices(source.clock, locating)

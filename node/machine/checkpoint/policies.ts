@@ -43,8 +43,7 @@ export const policySections = {
       if (typeof regex === 'string') throw new CheckpointFormatError(`the pattern of a policy is invalid: ${regex}`)
       ensure(into.state.policies.get(stored) === undefined, `the policy '${stored.policy}' is there twice`)
       into.state.policies.set(compiledPolicyOf(stored, regex))
-      if (!restored.has(into)) restored.set(into, [])
-      restored.get(into)!.push(stored)
+      restored.getOrInsert(into, []).push(stored)
     },
   }),
   appliedPolicies: table({

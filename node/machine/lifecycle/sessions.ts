@@ -337,8 +337,7 @@ function attachTo(context: ApplyContext, session: Session, boot: BootState): voi
 export function returnAllBut(state: State, session: Session, held: readonly HeldDeliveries[], loss: Loss): void {
   const heldBy = new Map<number, Range[]>()
   for (const { consumer, runs: ranges } of held) {
-    const known = heldBy.get(consumer) ?? []
-    heldBy.set(consumer, known)
+    const known = heldBy.getOrInsert(consumer, [])
     for (const range of ranges) known.push(range)
   }
   for (const consumer of session.consumers.values()) {

@@ -47,12 +47,7 @@ export class TopicTrie<T> {
   add(pattern: string, value: T): void {
     let node = this.#root
     for (const word of wordsOf(pattern)) {
-      let child = node.children.get(word)
-      if (child === undefined) {
-        child = trieNode(node, word)
-        node.children.set(word, child)
-      }
-      node = child
+      node = node.children.getOrInsertComputed(word, () => trieNode(node, word))
     }
     if (node.values.has(value)) return
     node.values.add(value)

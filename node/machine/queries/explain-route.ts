@@ -54,7 +54,7 @@ function respondersOf(state: State, topic: string): TopicRoute['responders'] {
   const patternsOf = new Map<number, string[]>()
   for (const { session, pattern } of state.listening.match(topic)) {
     if (!may(state, session, 'respond', topic)) continue
-    patternsOf.set(session.id, [...(patternsOf.get(session.id) ?? []), pattern])
+    patternsOf.getOrInsert(session.id, []).push(pattern)
   }
   const responders: TopicRoute['responders'][number][] = []
   for (const [id, patterns] of [...patternsOf].sort(([a], [b]) => a - b)) {

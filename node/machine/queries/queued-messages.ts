@@ -176,8 +176,7 @@ export class UnreadView {
       for (const [i, range] of ranges.toArray().entries()) {
         if (i % ROWS_PER_SLICE === 0) yield
         if (range.index < sinceIndex) continue
-        if (!byIndex.has(range.index)) byIndex.set(range.index, [])
-        byIndex.get(range.index)!.push({ range, isByClock: clock === 'wall' })
+        byIndex.getOrInsert(range.index, []).push({ range, isByClock: clock === 'wall' })
       }
     }
     return byIndex

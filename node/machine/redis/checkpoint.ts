@@ -91,8 +91,7 @@ export const redisSections = {
       ),
     restore({ stream, producer, startId, readableId, lastId }) {
       const { open } = restoredIdsOf(stream)
-      if (!open.has(producer)) open.set(producer, { startId, readableId, lastIds: [] })
-      open.get(producer)!.lastIds.push(lastId)
+      open.getOrInsertComputed(producer, () => ({ startId, readableId, lastIds: [] })).lastIds.push(lastId)
     },
   }),
   deletedSpans: table({

@@ -65,8 +65,7 @@ export function deniedReach(state: Topology, user: Permissions): DeniedReach {
   let work = 0
   for (const name of denied) {
     for (const each of exchangesFrom(state, topics, name)) {
-      if (!streams.has(each.name)) streams.set(each.name, [])
-      streams.get(each.name)!.push(name)
+      streams.getOrInsert(each.name, []).push(name)
       work += 1 + each.toExchanges.size
     }
     if (work <= SEARCH_WORK_MAX) continue

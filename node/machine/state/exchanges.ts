@@ -178,7 +178,7 @@ export class Exchange<Q extends Named> {
     if (binding.to instanceof Exchange) this.toExchanges.add(binding)
     this.#listed = undefined
     const { key } = binding
-    if (this.kind === 'direct') this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(binding))
+    if (this.kind === 'direct') this.#byKey.getOrInsertComputed(key, () => new Set()).add(binding)
     if (this.kind === 'topic') this.#trie.add(key, binding)
     if (this.kind === 'headers') this.#matchers.set(binding, new HeaderMatcher(binding.arguments))
     if (this.kind === 'consistent-hash')
@@ -368,8 +368,7 @@ export class Exchanges<Q extends Named> {
 
   /** Adds a binding that is not there yet. */
   bind(binding: Binding<Q>): void {
-    const known = this.#leadingTo.get(binding.to) ?? new Map<string, Binding<Q>>()
-    this.#leadingTo.set(binding.to, known.set(identityOf(binding), binding))
+    this.#leadingTo.getOrInsertComputed(binding.to, () => new Map()).set(identityOf(binding), binding)
     binding.from.add(binding)
     if (binding.to instanceof Exchange) this.deniedReach.clear()
     if (binding.to instanceof AbsentQueue) this.#absentQueues.set(binding.to.name, binding.to)

@@ -41,13 +41,13 @@ export class TrustIndex {
   /** Adds a valid rule. */
   add(user: string, rule: string): TrustEntry {
     const { issuer, conditions } = parseRule(rule) as TrustRule
-    const claims = getOrAdd(this.#issuers, issuer, () => new Map())
+    const claims = this.#issuers.getOrInsertComputed(issuer, () => new Map())
     // Choose the rarest condition, since many rules may share one, such as a namespace.
     const counts = conditions.map(({ claim, value }) => claims.get(claim)?.get(value)?.size ?? 0)
     const { claim, value } = conditions[counts.indexOf(Math.min(...counts))]!
     const entry = { user, rule, issuer, claim, value }
-    const values = getOrAdd(claims, claim, () => new Map())
-    getOrAdd(values, value, () => new Set()).add(entry)
+    const values = claims.getOrInsertComputed(claim, () => new Map())
+    values.getOrInsertComputed(value, () => new Set()).add(entry)
     this.#size++
     this.#chars += rule.length
     return entry
@@ -76,9 +76,4 @@ export class TrustIndex {
     }
     return found.sort((a, b) => ((a.user === b.user ? a.rule < b.rule : a.user < b.user) ? -1 : 1))
   }
-}
-
-function getOrAdd<T>(map: Map<string, T>, key: string, create: () => NoInfer<T>): T {
-  if (!map.has(key)) map.set(key, create())
-  return map.get(key)!
 }

@@ -72,8 +72,8 @@ export class Listeners {
     }
     this.#count(listener, usage, 1)
     if (isNewPattern) this.#matching.clear()
-    const same = named.get(name) ?? new Set()
-    named.set(name, same.add(listener))
+    const same = named.getOrInsertComputed(name, () => new Set())
+    same.add(listener)
     if (isNewPattern) this.#patterns.add(prefix, same)
     this.#since.set(listener, nowMs)
     return () => {

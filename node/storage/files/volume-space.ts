@@ -27,11 +27,7 @@ const units = new Map<string, Promise<number>>()
 
 export async function freeBytes(path: string, stat: StatFileSystem = statfs): Promise<number> {
   const stats = await stat(path)
-  let unit = units.get(path)
-  if (unit === undefined) {
-    unit = blockBytes(stats, () => runStat(path))
-    units.set(path, unit)
-  }
+  const unit = units.getOrInsertComputed(path, () => blockBytes(stats, () => runStat(path)))
   return stats.bavail * (await unit)
 }
 

@@ -50,8 +50,7 @@ export class Host {
   }
 
   expression(source: string): Expression {
-    if (!this.#expressions.has(source)) this.#expressions.set(source, new Expression(source, this.counter))
-    return this.#expressions.get(source)!
+    return this.#expressions.getOrInsertComputed(source, () => new Expression(source, this.counter))
   }
 
   /**

@@ -155,8 +155,7 @@ export class Topology {
   }
 
   #bindingsOf(type: keyof Topology['imported'], name: string): ExchangeSource[] {
-    if (!this.imported[type].has(name)) this.imported[type].set(name, [])
-    return this.imported[type].get(name)!
+    return this.imported[type].getOrInsert(name, [])
   }
 }
 

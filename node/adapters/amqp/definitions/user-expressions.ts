@@ -80,7 +80,7 @@ function localExpression(pattern: string, host: Namespace): string[] {
   return (first === '*' || first === host.prefix) && rest.length > 0 ? [toExpression(rest.join('.'))] : []
 }
 
-/** Returns the regular expression that matches this text. */
+/** Returns the regular expression that matches this text. Users read it, and `RegExp.escape` would obscure letters. */
 export function quoted(text: string): string {
   return text.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
 }

@@ -25,8 +25,7 @@ export async function listExchanges(call: Call, vhost?: string): Promise<Reply> 
   for (const exchange of await call.client.admin.exchanges()) {
     const host = hostOf(call, exchange.exchange)
     if (vhost !== undefined && host.name !== vhost) continue
-    if (!byHost.has(host.name)) byHost.set(host.name, [defaultExchangeRow(host)])
-    byHost.get(host.name)!.push(exchangeRow(host, exchange))
+    byHost.getOrInsertComputed(host.name, () => [defaultExchangeRow(host)]).push(exchangeRow(host, exchange))
   }
   return list([...byHost.keys()].sort().flatMap((name) => byHost.get(name)!))
 }

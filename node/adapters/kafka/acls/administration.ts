@@ -42,8 +42,7 @@ export const describeAcls: Handler<'DescribeAcls'> = (filter, context) =>
     const users = await usersOf(context)
     for (const { acl } of await runInTimeSlices(systemClock, aclsOfAll(users, filter))) {
       const key = `${acl.resourceType} ${acl.patternType} ${acl.resourceName}`
-      if (!resources.has(key)) resources.set(key, { ...acl, acls: [] })
-      resources.get(key)!.acls.push(acl)
+      resources.getOrInsertComputed(key, () => ({ ...acl, acls: [] })).acls.push(acl)
     }
     return { resources: [...resources.values()] }
   }, translation)
@@ -61,7 +60,7 @@ export const createAcls: Handler<'CreateAcls'> = async ({ creations }, context) 
       const name = userOf(acl)
       const user = users.find((each) => each.user === name)
       if (user === undefined) throw refused("there is no such user: create it with 'meshmq user add'")
-      byUser.set(user, [...(byUser.get(user) ?? []), acl])
+      byUser.getOrInsert(user, []).push(acl)
     })
     results.set(acl, failure)
   }

@@ -169,8 +169,9 @@ function sourcesByResource(user: UserInfo, part: Entry['part'], resourceType: nu
       const [operations, resources] = [operationsOf(user, entry, resourceType), resourcesOf(resourceType, names)]
       for (const resource of operations.length === 0 ? [] : resources) {
         const key = `${resource.patternType} ${resource.resourceName}`
-        if (!found.has(key)) found.set(key, { resource, sources: [] })
-        found.get(key)!.sources.push({ entry, operations, isExact: kind !== undefined && resources.length === 1 })
+        found
+          .getOrInsertComputed(key, () => ({ resource, sources: [] }))
+          .sources.push({ entry, operations, isExact: kind !== undefined && resources.length === 1 })
       }
     }
   }

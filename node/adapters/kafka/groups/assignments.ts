@@ -32,8 +32,7 @@ export function partitionsByStream(ids: Iterable<PartitionId>): Map<number, numb
   const byStream = new Map<number, number[]>()
   for (const id of ids) {
     const { streamId, partition } = splitPartitionId(id)
-    if (!byStream.has(streamId)) byStream.set(streamId, [])
-    byStream.get(streamId)!.push(partition)
+    byStream.getOrInsert(streamId, []).push(partition)
   }
   for (const partitions of byStream.values()) partitions.sort((a, b) => a - b)
   return byStream
@@ -47,8 +46,10 @@ function assignedStreams(
   { streams }: GroupAssignmentView,
   ids: Iterable<PartitionId>,
 ): { id: number; name: string; partitions: number[] }[] {
-  const names = streamNames.get(streams) ?? new Map(Array.from(streams, ([name, { id }]) => [id, name]))
-  streamNames.set(streams, names)
+  const names = streamNames.getOrInsertComputed(
+    streams,
+    () => new Map(Array.from(streams, ([name, { id }]) => [id, name])),
+  )
   return [...partitionsByStream(ids)].flatMap(([id, partitions]) =>
     names.has(id) ? { id, name: names.get(id)!, partitions } : [],
   )

@@ -98,8 +98,7 @@ async function serve(request: Heartbeat, context: RequestContext): Promise<Answe
   const identity = { group: name, member: request.memberId || randomUUID(), instance: request.instanceId ?? undefined }
   // A node that is cut off from the others must not confirm an assignment, so every heartbeat waits for a ReadIndex.
   await currentGroup(context, request.groupId)
-  const answers = lastAnswers.get(context.raw) ?? new Map<string, LastAnswer>()
-  lastAnswers.set(context.raw, answers)
+  const answers = lastAnswers.getOrInsertComputed(context.raw, () => new Map())
   const key = `${name} ${identity.member}`
   if (epoch < JOIN) return await leave(request, context, identity, answers.get(key))
 

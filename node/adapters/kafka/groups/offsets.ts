@@ -221,9 +221,8 @@ function committedOf(
 ) {
   const wanted = new Map<string, Set<number>>()
   for (const { name, partitionIndexes } of requested ?? []) {
-    const partitions = wanted.get(name) ?? new Set()
+    const partitions = wanted.getOrInsertComputed(name, () => new Set())
     for (const partition of partitionIndexes) partitions.add(partition)
-    wanted.set(name, partitions)
   }
   for (const [stream, partitions] of (requested === null && group?.offsets) || []) {
     const topic = topicOf(stream)

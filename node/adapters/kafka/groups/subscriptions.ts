@@ -114,7 +114,10 @@ export function wholeNameRegex(given: string, sizeMax: number = limits.policyPat
   throw new KafkaError(Code.invalidRegularExpression, `the regular expression is invalid: ${regex}`)
 }
 
-/** Replaces each `\Q…\E`, as Java's `Pattern.quote` writes it, with the escaped text. */
+/**
+ * Replaces each `\Q…\E`, as Java's `Pattern.quote` writes it, with the escaped text. The longer escapes of
+ * `RegExp.escape` would count toward the limit on the expression's size.
+ */
 function withoutQuotes(source: string): string {
   return source.replace(
     /\\Q(.*?)(?:\\E|$)|\\./gs,

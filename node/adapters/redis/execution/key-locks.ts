@@ -9,10 +9,7 @@ export class KeyLocks {
   /** Waits for the lock on a key, in order of arrival. Resolves with the function that releases it. */
   async acquire(name: string): Promise<() => void> {
     const before = this.#last.get(name)
-    let release = () => {}
-    const released = new Promise<void>((resolve) => {
-      release = resolve
-    })
+    const { promise: released, resolve: release } = Promise.withResolvers<void>()
     this.#last.set(name, released)
     await before
     return () => {

@@ -29,10 +29,8 @@ export class ReplyLoads {
   /** Resolves with the function that ends the turn. */
   async nextTurn(): Promise<() => void> {
     const previous = this.#lastTurn
-    let end = () => {}
-    this.#lastTurn = new Promise<void>((resolve) => {
-      end = resolve
-    })
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>()
+    this.#lastTurn = ended
     await previous
     await this.sendBudget.untilRoom()
     await Promise.all(this.#pushBacks)

@@ -26,8 +26,7 @@ const payloads = new WeakMap<Uint8Array, Uint8Array>()
 /** Converts a large message once for all its subscribers. */
 function payloadOf(message: Uint8Array): Uint8Array {
   if (message.length < SHARED_BYTES_MIN) return stringOf(message)
-  if (!payloads.has(message)) payloads.set(message, stringOf(message))
-  return payloads.get(message)!
+  return payloads.getOrInsertComputed(message, stringOf)
 }
 
 export interface Subscriber {

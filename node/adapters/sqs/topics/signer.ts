@@ -34,8 +34,7 @@ const signers = new WeakMap<Call['host'], Promise<Signer>>()
 const signInPool = promisify(sign)
 
 function signerOf(host: Call['host']): Promise<Signer> {
-  if (!signers.has(host)) signers.set(host, createSigner(host.config.accessKeySecret ?? PUBLIC_SECRET))
-  return signers.get(host)!
+  return signers.getOrInsertComputed(host, () => createSigner(host.config.accessKeySecret ?? PUBLIC_SECRET))
 }
 
 async function createSigner(secret: string): Promise<Signer> {

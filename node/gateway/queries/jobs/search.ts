@@ -53,8 +53,7 @@ async function verifyLocations(
 ): Promise<void> {
   const positions = new Map<number, number[]>()
   for (const { index, position } of jobs.map(({ location }) => location!.handle)) {
-    if (!positions.has(index)) positions.set(index, [])
-    positions.get(index)!.push(position)
+    positions.getOrInsert(index, []).push(position)
   }
   const locating = machine.queues.locate(queue, positions)
   const keyOf = ({ index, position }: MessageHandle) => `${index} ${position}`

@@ -245,8 +245,7 @@ export class JobWaits {
       const isUnchanged = location !== undefined && sweptIndex === machine.appliedIndex
       if (isUnchanged) this.#compareWithSweep(watch)
       if (polls.size === 0 || isUnchanged || nowMs - sinceMs < SWEEP_MS || this.#sweeps.has(queue)) continue
-      if (!due.has(queue)) due.set(queue, [])
-      due.get(queue)!.push(watch)
+      due.getOrInsert(queue, []).push(watch)
     }
     const isIdle = this.#sweeps.size === 0
     for (const [queue, watches] of due) this.#sweeps.set(queue, this.#sweep(queue, watches))

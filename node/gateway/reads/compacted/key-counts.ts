@@ -101,14 +101,13 @@ export class KeyCounts {
   }
 
   #request({ stream: name, identity }: StreamInfo): Promise<Result> {
-    const counter: Counter = this.#counters.get(identity) ?? {
+    const counter = this.#counters.getOrInsertComputed(identity, () => ({
       name,
       scans: [],
       bytes: 0,
       result: Promise.resolve([]),
       isQueued: false,
-    }
-    this.#counters.set(identity, counter)
+    }))
     // The stream's keys did not fit into memory at the last count. Do not try again until this counter has expired.
     if (counter.scans === undefined) return Promise.resolve('unavailable')
     counter.cancelExpiry?.()

@@ -110,8 +110,7 @@ export function restoreLimiter(
   isThrottled: boolean,
   checkMs: number,
 ): RateLimiter | undefined {
-  const all = into.bursts.get(queue) ?? { count: 0, byNumber: new Map<number, Burst[]>() }
-  into.bursts.set(queue, all)
+  const all = into.bursts.getOrInsertComputed(queue, () => ({ count: 0, byNumber: new Map<number, Burst[]>() }))
   const number = all.count++
   if (checkMs === NEVER) return undefined
   const bursts: Burst[] = []

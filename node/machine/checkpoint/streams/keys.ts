@@ -240,8 +240,7 @@ function userReader(from: ChunkReader): () => string {
   const users = new Map<string, string>()
   return () => {
     const user = from.unsharedText()
-    if (!users.has(user)) users.set(user, user)
-    return users.get(user)!
+    return users.getOrInsert(user, user)
   }
 }
 

@@ -28,8 +28,7 @@ function* membershipRows(group: KafkaGroup) {
   const firstMembers = new Map<Subscription, Member>()
   for (const member of group.assignment === undefined ? [] : group.members.values()) {
     const { subscription } = member.membership!
-    if (!firstMembers.has(subscription)) firstMembers.set(subscription, member)
-    yield { ...member.membership!, ...subscription, member, sharesWith: firstMembers.get(subscription)! }
+    yield { ...member.membership!, ...subscription, member, sharesWith: firstMembers.getOrInsert(subscription, member) }
   }
 }
 

@@ -41,16 +41,15 @@ export function poolsOf(
   find: (name: string) => SubscribedStream | undefined,
 ): { readonly streams: Map<string, SubscribedStream>; readonly pools: Pool[] } {
   const members = new Map<SubscriptionView, number[]>()
-  for (const [member, subscription] of subscriptions.entries()) addTo(members, subscription, member)
+  for (const [member, subscription] of subscriptions.entries()) members.getOrInsert(subscription, []).push(member)
   const byStream = new Map<string, number[][]>()
-  for (const [{ streams }, indexes] of members) for (const name of streams) addTo(byStream, name, indexes)
+  for (const [{ streams }, indexes] of members) for (const name of streams) byStream.getOrInsert(name, []).push(indexes)
   const [streams, pools] = [new Map<string, SubscribedStream>(), new Map<string, Pool>()]
   for (const [name, subscribers] of byStream) {
     const stream = find(name)
     if (stream === undefined) continue
     const key = subscribers.map(([first]) => first).join()
-    if (!pools.has(key)) pools.set(key, { streams: [], subscribers })
-    pools.get(key)!.streams.push(stream)
+    pools.getOrInsertComputed(key, () => ({ streams: [], subscribers })).streams.push(stream)
     streams.set(name, stream)
   }
   return { streams, pools: [...pools.values()] }
@@ -146,12 +145,6 @@ function balance(shares: readonly Share[], free: PartitionId[], loads: number[])
 function interleaved(streams: readonly SubscribedStream[]): PartitionId[] {
   const byNumber = new Map<number, PartitionId[]>()
   for (const { id, partitions } of streams)
-    for (let i = 0; i < partitions; i++) addTo(byNumber, i, partitionIdOf(id, i))
+    for (let i = 0; i < partitions; i++) byNumber.getOrInsert(i, []).push(partitionIdOf(id, i))
   return [...byNumber.values()].flat()
-}
-
-function addTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Item): void {
-  const list = lists.get(key)
-  if (list === undefined) lists.set(key, [item])
-  else list.push(item)
 }

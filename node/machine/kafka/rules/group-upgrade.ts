@@ -39,8 +39,10 @@ export function planUpgrade(state: State, group: KafkaGroup | undefined): Upgrad
       taken.add(id)
     }
     const key = JSON.stringify([member.user, subscribed.topics.sort()])
-    if (!distinct.has(key)) distinct.set(key, subscriptionOf(state, member.user, subscribed.topics))
-    upgrade.subscriptions.set(member.id, distinct.get(key)!)
+    upgrade.subscriptions.set(
+      member.id,
+      distinct.getOrInsertComputed(key, () => subscriptionOf(state, member.user, subscribed.topics)),
+    )
     upgrade.members.push({ member, assigned, owned: subscribed.owned })
   }
   for (const { owned } of upgrade.members) for (const id of owned) taken.add(id)

@@ -13,7 +13,7 @@ export class Identities {
   add(session: Session): void {
     if (session.user === '') return
     const key = keyOf(session)
-    this.#sessions.set(key, (this.#sessions.get(key) ?? new Set<Session>()).add(session))
+    this.#sessions.getOrInsertComputed(key, () => new Set()).add(session)
   }
 
   delete(session: Session): void {
