@@ -28,8 +28,10 @@ const badLimit = error("LIMIT can't be negative")
 const sum: Merge = (a, b) => a + b || 0
 const merges = new Map<string, Merge>([
   ['SUM', sum],
+  // biome-ignore-start lint/complexity/useMathMinMax: of 0 and -0, Redis keeps the first, and Math.min does not
   ['MIN', (a, b) => (b < a ? b : a)],
   ['MAX', (a, b) => (b > a ? b : a)],
+  // biome-ignore-end lint/complexity/useMathMinMax: see above
 ])
 
 function setSources(keyspace: Keyspace, keys: Strings): Source[] {

@@ -17,6 +17,7 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { protectionRejection } from '../../state/protection.ts'
 import { currentAttachment, Queue, type Session, type State, type Stream } from '../../state/state.ts'
+import { higherId } from '../../stream/confirmed-ids.ts'
 import { expireIfDue } from '../commands/deletion.ts'
 import { describe, isSharedName, listLength } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
@@ -152,7 +153,7 @@ function finish(
   const { name } = object
   if (value.type === 'stream') {
     const { highestId, maxDeletedId, next } = (object as Stream).partitions[0]!
-    Object.assign(value, { lastId: highestId > value.lastId ? highestId : value.lastId, maxDeletedId, added: next })
+    Object.assign(value, { lastId: higherId(highestId, value.lastId), maxDeletedId, added: next })
     copyGroups(context.state, object as Stream, value, meter)
   }
   const expiresMs = keyExpiresMs(object)
