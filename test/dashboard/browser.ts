@@ -69,6 +69,6 @@ function programOnPath(name: string): string {
       return false
     }
   })
-  if (found === undefined) throw new Error(`${name} is not on the PATH: node scripts/install-programs.js`)
+  if (found === undefined) throw new Error(`${name} is not on the PATH: node scripts/install-programs.js debian`)
   return found
 }

@@ -15,12 +15,12 @@ const pythonOf = (environment: string) =>
   path.resolve(import.meta.dirname, '../../node_modules/.cache', environment, 'bin/python')
 /** `node scripts/install-programs.js job-frameworks` installs them. */
 const interpreters: Record<string, string> = {
-  '.py': pythonOf('rq-3.1.0-huey-3.6.0'),
+  '.py': pythonOf('rq-3.1.0-huey-3.6.3'),
   '.rb': 'ruby',
   '.php': 'php',
 }
 /** The frameworks that have an environment of their own. The names of their programs begin with the framework's name. */
-const pythons: Record<string, string> = { arq: pythonOf('arq-0.28.0'), pydocket: pythonOf('pydocket-0.36.4') }
+const pythons: Record<string, string> = { arq: pythonOf('arq-0.28.0'), pydocket: pythonOf('pydocket-0.36.5') }
 const folder = path.join(import.meta.dirname, 'job-programs')
 const programs = readdirSync(folder).filter((name) => path.extname(name) in interpreters)
 /** The same script builds it from `job-programs/asynq`. Its argument is the name of a queue. */

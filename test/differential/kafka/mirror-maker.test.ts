@@ -18,7 +18,7 @@ import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/place.ts'
 import { javaOptions, startKafka } from './broker.ts'
 
-const JARS = path.resolve(import.meta.dirname, '../../../node_modules/.cache/mirror-maker-4.1.0/libs')
+const JARS = path.resolve(import.meta.dirname, '../../../node_modules/.cache/mirror-maker-4.4.0/libs')
 const PARTITIONS = [
   ['orders', 0],
   ['orders', 1],
