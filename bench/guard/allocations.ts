@@ -8,8 +8,8 @@ export const v8Options = [
   '--expose-gc',
   '--hash-seed=1',
   '--random-seed=1',
-  '--min-semi-space-size=512',
-  '--max-semi-space-size=512',
+  '--min-semi-space-size=1024',
+  '--max-semi-space-size=1024',
   '--initial-old-space-size=2048',
 ]
 

@@ -55,10 +55,7 @@ function count(names: readonly string[]): Promise<Figures['workloads']> {
   return withWorkers({ minifyIdentifiers: true, minifyWhitespace: true }, async (run) => {
     const counted: [string, Counts][] = []
     for (const name of names) {
-      const [code, rest] = await Promise.all([
-        run<Counts>(name, 'code'),
-        workloads[name]!.countsOnlyCode ? {} : run<Counts>(name, 'memory'),
-      ])
+      const [code, rest] = await Promise.all([run<Counts>(name, 'code'), run<Counts>(name, 'memory')])
       counted.push([name, { ...code, ...rest }])
     }
     return Object.fromEntries(counted)

@@ -6,12 +6,14 @@ import { setImmediate } from 'node:timers/promises'
 import { allocatedBytes } from './allocations.ts'
 import { CodeRun, type FunctionRun } from './code-run.ts'
 import { CODE, MEMORY } from './compare.ts'
+import { stopTime } from './stop-time.ts'
 import type { Counts } from './workloads/workload.ts'
 
 /** The count of code needs no warm-up, so a tenth of the messages gives the same result. */
 const CODE_MESSAGES_DIVISOR = 10
 
 async function load(name: string) {
+  stopTime()
   const { workloads } = await import('./workloads/index.ts')
   return workloads[name]!
 }

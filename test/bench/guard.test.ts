@@ -101,3 +101,20 @@ describe('the count of allocated bytes', () => {
     await expect(counted).rejects.toThrow('V8 collected garbage')
   })
 })
+
+it('stopped time fires no timer and moves no clock, however long the work takes', async () => {
+  const program = `import { stopTime } from '${new URL('../../bench/guard/stop-time.ts', import.meta.url)}'
+    import { systemClock } from '${new URL('../../node/base/clock.ts', import.meta.url)}'
+    const realTimeout = setTimeout
+    stopTime()
+    const [nowMs, wallMs] = [systemClock.now(), Date.now()]
+    let fired = 0
+    systemClock.setTimer(1, () => fired++)
+    setInterval(() => fired++, 1)
+    realTimeout(() => {
+      console.log([fired, systemClock.now() - nowMs, Date.now() - wallMs].join(" "))
+      process.exit()
+    }, 5)`
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program])
+  expect(stdout.trim()).toBe('0 0 0')
+})

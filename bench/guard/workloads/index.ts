@@ -54,11 +54,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),
   'Redis, a Lua script on 10 connections': clusterWorkload(3, 300, redisScript),
-  // On a busy machine it takes so long that the node's timers fire, which changes the other counts.
-  'Redis, a large script on one node': {
-    ...clusterWorkload(1, 10 * SCRIPT_JOBS, redisLargeScript),
-    countsOnlyCode: true,
-  },
+  'Redis, a large script on one node': clusterWorkload(1, 10 * SCRIPT_JOBS, redisLargeScript),
   ...redisAtTwoSizes,
   'SQS, send, receive and delete on 10 connections': clusterWorkload(3, 300, sqsSendReceiveDelete),
 }

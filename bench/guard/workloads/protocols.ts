@@ -94,9 +94,7 @@ export function amqpEmptyGet(queues: number): Handle {
 /** Creates a topic. `produce` appends one batch of records with keys to it. */
 async function openKafka(leader: Leader) {
   const handler = kafka({ ...servicesOf(leader), options: { advertise: 'n1:9092' } })
-  // The adapter is not started. It would advertise the node's address after a delay in real time, so that only some
-  // runs would count that log entry.
-  const client = new WireClient(connectTo({ serve: (socket) => handler.serve(socket) }, leader, 1)[0]!)
+  const client = new WireClient(connectTo(handler, leader, 1)[0]!)
   await client.createTopic(NAME)
   const batch = batchOf(Array.from({ length: BATCH_RECORDS }, (_, i) => ({ key: `customer-${i}`, value: BODY })))
   const produce = async () => {

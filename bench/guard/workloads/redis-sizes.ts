@@ -17,10 +17,9 @@ const MIXED = [
 
 function beside(what: string, messages: number, fill: (i: number) => string[], command: (i: number) => string[]) {
   const sizes = what.endsWith('patterns') ? ([100, 1_000] as const) : ([500, 5_000] as const)
-  return atTwoSizes(`Redis, ${what}`, sizes, (size) => ({
-    ...clusterWorkload(1, messages, redisPipelines(size, fill, command)),
-    countsOnlyCode: true,
-  }))
+  return atTwoSizes(`Redis, ${what}`, sizes, (size) =>
+    clusterWorkload(1, messages, redisPipelines(size, fill, command)),
+  )
 }
 
 export const redisAtTwoSizes: Readonly<Record<string, Workload>> = {

@@ -5,8 +5,6 @@ export interface Workload {
   readonly messages: number
   /** Further rounds of warm-up, for code that runs only once for many messages. V8's compiler allocates memory too. */
   readonly extraWarmUps?: number
-  /** Whether only the code is counted, since the other figures depend on how real time divides the work. */
-  readonly countsOnlyCode?: boolean
   /** The name of the same workload at a smaller size. This one may cost little more. */
   readonly smaller?: string
   start(): Work | Promise<Work>
