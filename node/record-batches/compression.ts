@@ -4,7 +4,7 @@ import zlib from 'node:zlib'
 import type * as Lz4 from 'lz4-napi'
 import { uncompress } from 'snappyjs'
 import { ByteReader } from './bytes.ts'
-import { decompressZstd, readZstdFrame } from './zstd.ts'
+import { readZstdFrame } from './zstd.ts'
 
 export const INFLATED_BYTES_MAX = 16 * 1024 * 1024
 /** The numbers of the codecs in a batch's attributes, by their names. */
@@ -144,10 +144,9 @@ function fromZstd(bytes: Buffer): Buffer {
     bytesMax += frame.bytesMax
   }
   try {
-    return decompressZstd(bytes, Math.max(1, Math.min(bytesMax, INFLATED_BYTES_MAX)))
+    return zlib.zstdDecompressSync(bytes, { maxOutputLength: Math.max(1, Math.min(bytesMax, INFLATED_BYTES_MAX)) })
   } catch (error) {
-    // The WebAssembly library gives the same error for too much output as for corrupt data. Assume too much output if
-    // the frame headers allow a size above the limit.
+    // Assume too much output if the frame headers allow a size above the limit.
     if (bytesMax > INFLATED_BYTES_MAX) throw tooLarge()
     throw corrupt(error)
   }

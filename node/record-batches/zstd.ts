@@ -1,35 +1,8 @@
-/**
- * Decompresses Zstandard, with Node's own codec from version 22.15 on, and otherwise with a WebAssembly build of the
- * same reference library. So all nodes accept the same frames.
- */
-import { createRequire } from 'node:module'
-import zlib from 'node:zlib'
-import type * as WasmZstd from '@foxglove/wasm-zstd'
+/** Reads the headers of Zstandard frames, which say how much memory their decompression takes. */
 import type { ByteReader } from './bytes.ts'
 
 const ZSTD_MAGIC = 0xfd2fb528
 const BLOCK_BYTES_MAX = 128 * 1024
-
-type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) => Buffer
-const native = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
-let wasm: typeof WasmZstd | undefined
-
-/** Loads the WebAssembly library if Node needs it. It takes memory, so only nodes with Kafka clients load it at start. */
-export async function loadZstd(): Promise<void> {
-  if (native !== undefined) return
-  const library = createRequire(import.meta.url)('@foxglove/wasm-zstd') as typeof WasmZstd
-  await library.isLoaded
-  wasm = library
-}
-
-/** Throws if the frames are corrupt or have more than `bytesMax` bytes, and also while the library is not loaded. */
-export function decompressZstd(bytes: Buffer, bytesMax: number): Buffer {
-  if (native !== undefined) return native(bytes, { maxOutputLength: bytesMax })
-  if (wasm !== undefined) return wasm.decompress(bytes, bytesMax)
-  // Start loading the library for the caller's retry. A load error is ignored, since this call throws anyway.
-  loadZstd().catch(() => {})
-  throw new Error('the Zstandard library is not loaded yet')
-}
 
 export interface ZstdFrame {
   /** The decompressed size if the frame states it, and otherwise an upper bound. */

@@ -20,7 +20,7 @@ export const kafka: Adapter<KafkaOptions> = {
         : 'must be a whole number from 6000 to 1800000',
   },
   addressFlags: { advertise: "the address that the node tells Kafka's clients" },
-  load,
+  load: () => import('./adapter.ts'),
 }
 
 export const kafkaExternal: Adapter<KafkaExternalOptions> = {
@@ -31,11 +31,5 @@ export const kafkaExternal: Adapter<KafkaExternalOptions> = {
   needs: 'kafka',
   options: { advertise: checkAddress },
   addressFlags: { advertise: "the address that the node tells Kafka's clients at its second port" },
-  load: async () => ({ createHandler: (await load()).createExternalHandler }),
-}
-
-async function load(): Promise<typeof import('./adapter.ts')> {
-  const { loadZstd } = await import('../../record-batches/zstd.ts')
-  await loadZstd()
-  return import('./adapter.ts')
+  load: async () => ({ createHandler: (await import('./adapter.ts')).createExternalHandler }),
 }

@@ -10,9 +10,7 @@ import { viewOf } from '../../../wire/frame.ts'
 import { nextTurn, runInTimeSlices } from '../../base/time-slice.ts'
 import { pagesFor, type Rewrite, type StreamSegment } from '../../machine/index.ts'
 import { cleanBatch } from '../../record-batches/cleaned-batch.ts'
-import { Codec } from '../../record-batches/compression.ts'
-import { codecOf, Field } from '../../record-batches/format.ts'
-import { loadZstd } from '../../record-batches/zstd.ts'
+import { Field } from '../../record-batches/format.ts'
 import { type PageRange, PageWriter } from '../page.ts'
 import { encodeGapEnd, encodeRecord, type StoredRange } from '../record.ts'
 import type { SegmentReader } from '../segment-reader.ts'
@@ -44,7 +42,6 @@ export async function* recordsOf(
     const read = await reader.read(segment, offset, READ_BYTES, Number.POSITIVE_INFINITY)
     if ('lostUntil' in read)
       throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
-    if (read.ranges.some(({ batch }) => batch !== undefined && codecOf(batch) === Codec.zstd)) await loadZstd()
     yield read.ranges.filter(({ isMarker }) => !isMarker)
     releaseBuffer(read.buffer)
     offset = read.ranges.at(-1)!.offset + read.ranges.at(-1)!.count
