@@ -1,26 +1,26 @@
 /** The entry point for services that embed a node: `import { startNode } from 'meshmq/node'`. */
 import type { Client, ConnectOptions } from '../client/index.ts'
 import { MeshError } from '../wire/errors.ts'
-import type { adapters } from './adapters/list.ts'
-import type { OptionsOfAdapters } from './adapters/shared/adapter.ts'
-import type { NodeStatus } from './admin/index.ts'
-import type { BaseNodeOptions } from './config/config.ts'
+import type { OptionsByAdapter } from './adapters/options.ts'
+import type { NodeStatus } from './base/node-status.ts'
+import type { BaseNodeOptions } from './config/options.ts'
 import { embeddedNodeOf } from './embedded-node.ts'
 import { startOnThread } from './thread/host.ts'
 import { fieldsOf } from './thread/values.ts'
 
 export type { Role } from '../raft/index.ts'
-export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from './admin/index.ts'
-export type { BucketReference } from './backup/contents.ts'
-export type { MissingMessages } from './backup/missing-messages.ts'
-export type { RestoreNodeOptions, RestoreReport } from './backup/restore.ts'
-export type { BucketOptions } from './config/bucket.ts'
-export type { AdapterOptions, TlsOptions } from './config/config.ts'
-export type { IssuerOptions } from './config/issuers.ts'
+export type {
+  BackupVerification,
+  BucketReference,
+  MissingMessages,
+  RestoreNodeOptions,
+  RestoreReport,
+} from './backup/reports.ts'
+export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from './base/node-status.ts'
+export type { AdapterOptions, BucketOptions, IssuerOptions, TlsOptions } from './config/options.ts'
 export type { LogFields, Logger, LogLevel } from './logging/logger.ts'
-export type { BackupVerification } from './offline/backups.ts'
 export { backupNode, repairNode, restoreNode, verifyBackup } from './offline/on-demand.ts'
-export type { RepairReport } from './storage/repair.ts'
+export type { RepairReport } from './storage/repair/report.ts'
 
 /**
  * The options of `startNode`, and the keys of the JSON file of `meshmq start --config`. The end of a name gives the
@@ -28,7 +28,7 @@ export type { RepairReport } from './storage/repair.ts'
  *
  * The limits of messages, queues and clients are the same on all nodes and cannot be configured.
  */
-export interface NodeOptions extends BaseNodeOptions, OrUndefined<OptionsOfAdapters<typeof adapters>> {
+export interface NodeOptions extends BaseNodeOptions, OptionsByAdapter {
   /**
    * Only for `startNode`. With `false` the node shares the event loop and the heap of the service, which suits tests and
    * services that never block. Default: true, so the node runs on a worker thread.
@@ -41,10 +41,8 @@ export interface NodeOptions extends BaseNodeOptions, OrUndefined<OptionsOfAdapt
   readonly blockedMsMax?: number | undefined
 }
 
-type OrUndefined<Options> = { [Name in keyof Options]: Options[Name] | undefined }
-
 /** A node that runs in this process. */
-export interface MeshNode {
+export interface MeshNode extends AsyncDisposable {
   /** The name of this node in its cluster, as given in the option `id`. */
   readonly id: string
   /** The URL for clients on this machine: `ws://host:port`, or `wss://host:port` with TLS. */
@@ -52,7 +50,7 @@ export interface MeshNode {
   /** The bound port for clients, peers and HTTP. */
   readonly port: number
   /** The bound port of each protocol adapter that the options enable, by the name of its option. */
-  readonly adapterPorts: { readonly [Name in keyof typeof adapters]?: number }
+  readonly adapterPorts: { readonly [Name in keyof OptionsByAdapter]?: number }
   /** The bound port of the AMQP adapter, if it is enabled. The same as `adapterPorts.amqp`. */
   readonly amqpPort: number | undefined
   /**
@@ -78,6 +76,8 @@ export interface MeshNode {
    * Idempotent.
    */
   stop(): Promise<void>
+  /** The same as `stop()`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
   /**
    * Removes this node from its cluster for good, and then stops it. Its directory never joins by itself again. Rejects
    * with MeshError, and the node keeps running: `Precondition` if the quorum or the only copy of a stream's pages would
@@ -106,7 +106,8 @@ export async function startNode(options: NodeOptions): Promise<MeshNode> {
       'Validation',
       'blockedMsMax: must be a whole number of milliseconds, at least 1, without a unit',
     )
-  if (thread) return startOnThread(others, blockedMsMax)
-  const { Node } = await import('./server.ts')
-  return embeddedNodeOf(await Node.start(others))
+  const node = thread
+    ? await startOnThread(others, blockedMsMax)
+    : embeddedNodeOf(await (await import('./server.ts')).Node.start(others))
+  return { ...node, [Symbol.asyncDispose]: node.stop }
 }

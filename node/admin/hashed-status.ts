@@ -1,7 +1,8 @@
 /** Adds the hash of the replicated state to the status, without blocking the node. */
 import { systemClock } from '../base/clock.ts'
+import type { NodeStatus } from '../base/node-status.ts'
 import { runInTimeSlices } from '../base/time-slice.ts'
-import type { AdminSource, NodeStatus } from './source.ts'
+import type { AdminSource } from './source.ts'
 
 /**
  * Returns a function that resolves with the node's status and the hash of its replicated state. One hash is computed at

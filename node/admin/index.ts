@@ -1,4 +1,6 @@
 /** The exports of this folder. Other folders import only this file. */
+
+export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from '../base/node-status.ts'
 export { credentialsOf } from './caller.ts'
 export type { ClusterControl } from './cluster.ts'
 export { Dashboard } from './dashboard.ts'
@@ -8,14 +10,10 @@ export { NodeMetrics } from './metrics.ts'
 export { processDescriber } from './process-facts.ts'
 export type { MessagePublisher } from './publish.ts'
 export type {
-  AdapterStatus,
   AdminSource,
   ConsumerGroupMetrics,
   GroupMetrics,
-  MemberProgress,
-  MemberStatus,
   MetricsSnapshot,
-  NodeStatus,
   ProbeResult,
   StateMetrics,
   StreamMetrics,

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { type IncomingMessage, get as plainGet } from 'node:http'
 import { get as tlsGet } from 'node:https'
 import { decodeText, expandHome } from '../base/text-file.ts'
-import type { IssuerOptions } from '../config/issuers.ts'
+import type { IssuerOptions } from '../config/options.ts'
 
 const DOCUMENT_BYTES_MAX = 1024 * 1024
 

@@ -15,7 +15,7 @@ import {
 import { decodeJwt } from 'jose/jwt/decode'
 import { jwtVerify } from 'jose/jwt/verify'
 import { MeshError } from '../../wire/errors.ts'
-import type { IssuerOptions } from '../config/issuers.ts'
+import type { IssuerOptions } from '../config/options.ts'
 import { CLOCK_TOLERANCE_MS, type VerifiedIdentity } from './identity.ts'
 import { ALGORITHMS, IssuerKeys, type IssuerPorts, type KeySet, type TokenHeader } from './issuer-keys.ts'
 import { LoginThrottle } from './login-throttle.ts'

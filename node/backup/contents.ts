@@ -21,8 +21,9 @@ import {
 import { type Heap, watchBackup } from '../memory/heap-watch.ts'
 import { checkPages } from '../streams/page.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
-import { type MissingMessages, MissingOffsets, SegmentScan } from './missing-messages.ts'
+import { MissingOffsets, SegmentScan } from './missing-messages.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
+import type { BucketReference, MissingMessages } from './reports.ts'
 
 /**
  * The log of a restored cluster begins at a multiple of this number, and at least this many entries above the backup's
@@ -61,24 +62,6 @@ export interface BackupState {
    */
   readonly counts: { readonly streams?: number; readonly streamMessages?: number }
   readonly refersTo: BucketReference | undefined
-}
-
-/**
- * Describes the bucket objects on which a backup depends. The backup refers to these objects instead of containing
- * their stream segments.
- */
-export interface BucketReference {
-  /** The bucket and the prefix, as `s3://name/prefix`. */
-  readonly url: string
-  /** The number of objects, without those that are known to be missing or damaged. */
-  readonly objects: number
-  /** The cluster that was backed up deletes none of the objects before this time. */
-  readonly validUntil: Date
-  /**
-   * Whether the bucket listed each object with its size when the backup was made. The objects' contents were not read.
-   * False for the backup of a stopped node, and for one of release 0.4.0.
-   */
-  readonly isChecked: boolean
 }
 
 /** Describes what the backup needs from the bucket. `referred` has the segments whose objects it relies on. */

@@ -3,27 +3,9 @@ import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { type Machine, RECORD_HEADER_BYTES, type StreamSegment } from '../machine/index.ts'
 import { pageBytes, readPage } from '../streams/page.ts'
 import { RecordReader, readPrefix } from '../streams/record.ts'
+import type { MissingMessages } from './reports.ts'
 
 const PLANNED_MESSAGES_MAX = 65_536
-
-/** Consecutive offsets of a stream whose messages a backup lacks. */
-export interface MissingMessages {
-  /** The name of the stream. */
-  readonly stream: string
-  /** The number of the partition. */
-  readonly partition: number
-  /** The offset of the first missing message. */
-  readonly first: number
-  /** The offset after the last missing message. */
-  readonly next: number
-  /**
-   * The key of the missing or damaged bucket object that had the messages. Absent if the messages were lost on the
-   * nodes' disks.
-   */
-  readonly key?: string
-  /** Whether an operator had accepted the loss of these messages before the backup was made. */
-  readonly isAccepted: boolean
-}
 
 type Span = [first: number, next: number]
 

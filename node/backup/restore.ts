@@ -22,10 +22,10 @@ import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
 import type { Heap } from '../memory/heap-watch.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
-import { type BackupState, type BucketReference, readContents } from './contents.ts'
+import { type BackupState, readContents } from './contents.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
-import type { MissingMessages } from './missing-messages.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
+import type { RestoreNodeOptions, RestoreReport } from './reports.ts'
 import { fillDirectory } from './restore-target.ts'
 
 const READ_BYTES = 1024 * 1024
@@ -33,61 +33,11 @@ const READ_BYTES = 1024 * 1024
 const BATCH_BYTES = 4 * 1024 * 1024
 const ID_CHARS = 21
 
-/** Options of `restoreNode`. */
-export interface RestoreNodeOptions {
-  /** The file that `meshmq backup` or `client.admin.backup` has made: its path, or a stream of its bytes. */
-  readonly file: string | AsyncIterable<Uint8Array>
-  /** The id of the member whose data directory is created. It must be a key of `cluster`. */
-  readonly id: string
-  /** The addresses of all members of the new cluster, by id. Pass the same list for each member. */
-  readonly cluster: Readonly<Record<string, string>>
-  /**
-   * The data directory to create, which must be missing or empty. It may be a mount point or a link, and keeps its
-   * owner and mode.
-   */
-  readonly dataDir: string
-}
-
 export type RestoreOptions = RestoreNodeOptions &
   Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> & {
     /** The heap that the backup's state must fit into. Default: the heap is not checked. */
     readonly heap?: Heap
   }
-
-/** The result of `restoreNode`. */
-export interface RestoreReport {
-  /** The id of the restored member. */
-  readonly node: string
-  /** The id of the new cluster. */
-  readonly clusterId: string
-  /** When the backup was made. */
-  readonly madeAt: Date
-  /** The number of restored queues. */
-  readonly queues: number
-  /** The number of restored messages in queues. */
-  readonly messages: number
-  /** The number of restored streams. Absent if there are none. */
-  readonly streams?: number
-  /** The number of messages in these streams, including delayed ones, without missing ones. Absent if there are no streams. */
-  readonly streamMessages?: number
-  /**
-   * The number of log entries that messages refer to, but that are missing from the backup. Absent if there are none.
-   */
-  readonly missingEntries?: number
-  /** The number of stream segment pages that are missing from the backup. Absent if there are none. */
-  readonly missingPages?: number
-  /**
-   * The number of stream messages that the backed-up cluster had already lost: it had only one node, and they were
-   * damaged in the log before they reached a stream segment. Absent if there are none.
-   */
-  readonly lostMessages?: number
-  /** The offsets of streams whose messages the backup lacks. Absent if there are none. */
-  readonly missingMessages?: readonly MissingMessages[]
-  /** True if the backup ends where the log of a stopped node was damaged, so that it lacks all later changes. */
-  readonly isLogCut?: true
-  /** The objects that the new cluster must copy. Absent if the backup is self-contained. */
-  readonly refersTo?: BucketReference
-}
 
 /** The initial state of the new cluster, which all its members derive from the backup. */
 interface Beginning extends BackupState {

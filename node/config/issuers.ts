@@ -3,23 +3,6 @@ import * as z from 'zod'
 import { CERTIFICATE_ISSUER, issuerNameProblem } from '../../wire/model/trust.ts'
 import { isLoopbackHost } from './address.ts'
 
-/** An identity provider that signs JSON Web Tokens, such as Keycloak or the API server of Kubernetes. */
-export interface IssuerOptions {
-  /** The exact `iss` of its tokens. The node finds the provider's keys there, by OpenID discovery. */
-  readonly url: string
-  /** A token's `aud` must contain this value, or one of these. In Cognito's access tokens, `client_id` takes its place. */
-  readonly audience: string | readonly string[]
-  /** The URL of the provider's keys. With it, `url` is never called. Default: found by discovery. */
-  readonly jwksUrl?: string | undefined
-  /** The file with the CAs that sign the provider's certificate. Default: the CAs that Node trusts. */
-  readonly caFile?: string | undefined
-  /**
-   * A file with a bearer token for the provider. It is read for each request, and sent only to the origins of `url` and
-   * `jwksUrl`. Default: none.
-   */
-  readonly tokenFile?: string | undefined
-}
-
 export const PROVIDER_URL_FORM = 'must be an https URL without credentials, or an http URL on loopback'
 
 /** Keys that arrive without TLS could be forged. */

@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { formatHostPort, isLoopbackHost } from './address.ts'
-import type { BaseNodeOptions, NodeConfig } from './config.ts'
+import type { NodeConfig } from './config.ts'
+import type { BaseNodeOptions } from './options.ts'
 
 /** `founded` is true if the data directory already belongs to a cluster. */
 export function logStart(

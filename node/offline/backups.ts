@@ -1,8 +1,8 @@
 /** Verifies backups, and makes one from the data directory of a stopped node, on the real disk. */
 import { InvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { type BucketReference, readContents } from '../backup/contents.ts'
-import type { MissingMessages } from '../backup/missing-messages.ts'
+import { readContents } from '../backup/contents.ts'
+import type { BackupVerification } from '../backup/reports.ts'
 import { backupOfStorage } from '../backup/stopped-node.ts'
 import { systemClock } from '../base/clock.ts'
 import { packageVersion } from '../base/version.ts'
@@ -14,34 +14,6 @@ import { makePrivateCopy, type PrivateCopy } from '../storage/files/private-copy
 import { checkDataDirectory, type NodeStorage, openStorage, storagePlaces } from '../storage/open-storage.ts'
 import { readLogIdentity } from '../storage/start/log-identity.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
-
-/** The result of verifying a backup. */
-export interface BackupVerification {
-  /**
-   * False if the backup comes from a later release, whose state this one cannot read. Then only the checksums were
-   * verified.
-   */
-  readonly isStateVerified: boolean
-  /** The number of log entries that messages refer to, and that are missing from the backup. */
-  readonly missingEntries: number
-  /** The number of pages of stream segments that are missing from the backup. Absent if none is missing. */
-  readonly missingPages?: number
-  /**
-   * The number of stream messages that a single-node cluster had already lost before it wrote them to a segment file.
-   * Absent if there are none.
-   */
-  readonly lostMessages?: number
-  /** The offsets of streams whose messages the backup lacks. Absent if there are none. */
-  readonly missingMessages?: readonly MissingMessages[]
-  /** True if the backup ends where the log of a stopped node was damaged, so that it lacks all later changes. */
-  readonly isLogCut?: true
-  /** The number of streams. Absent if there are none, or if the state was not verified. */
-  readonly streams?: number
-  /** The number of stream messages, including delayed ones, without missing ones. Absent if `streams` is absent. */
-  readonly streamMessages?: number
-  /** The objects that the backup needs. Absent if it is self-contained. */
-  readonly refersTo?: BucketReference
-}
 
 /** node/offline/on-demand.ts describes this function for users. */
 export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {

@@ -1,7 +1,6 @@
 /** The public functions for a stopped node. They load their code when called, so that a service loads only the SDK. */
-import type { RestoreNodeOptions, RestoreReport } from '../backup/restore.ts'
-import type { RepairReport } from '../storage/repair.ts'
-import type { BackupVerification } from './backups.ts'
+import type { BackupVerification, RestoreNodeOptions, RestoreReport } from '../backup/reports.ts'
+import type { RepairReport } from '../storage/repair/report.ts'
 
 /**
  * Reads a backup as a restore would, and writes nothing. Rejects if a restore would reject it. `name` is used in error

@@ -5,7 +5,8 @@ import { systemClock } from '../base/clock.ts'
 import { whyUnreadable } from '../checkpointing/read-checkpoint.ts'
 import { GROUP } from '../core/core.ts'
 import { nodeFiles } from '../storage/files/node-files.ts'
-import { type RepairReport, repair } from '../storage/repair.ts'
+import type { RepairReport } from '../storage/repair/report.ts'
+import { repair } from '../storage/repair.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
 
 /** node/offline/on-demand.ts describes this function for users. */

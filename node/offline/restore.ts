@@ -1,5 +1,7 @@
 /** Makes the data directory of a member of a new cluster from a backup, on the real disk. */
-import { type RestoreNodeOptions, type RestoreReport, restore } from '../backup/restore.ts'
+
+import type { RestoreNodeOptions, RestoreReport } from '../backup/reports.ts'
+import { restore } from '../backup/restore.ts'
 import { systemClock } from '../base/clock.ts'
 import { GROUP } from '../core/core.ts'
 import { ProcessHeap } from '../memory/process-heap.ts'

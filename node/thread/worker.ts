@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import { backgroundClock } from '../base/clock.ts'
-import type { BaseNodeOptions } from '../config/config.ts'
+import type { BaseNodeOptions } from '../config/options.ts'
 import { embeddedNodeOf } from '../embedded-node.ts'
 import type { LogFields, Logger, LogLevel } from '../logging/logger.ts'
 import { heapLimitBytes } from '../memory/process-heap.ts'

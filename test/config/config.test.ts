@@ -201,7 +201,8 @@ it('a node cannot be held back below the machine version of the previous release
 })
 
 it('the doc comment of each numeric option states its default', () => {
-  const source = readFileSync(new URL('../../node/config/config.ts', import.meta.url), 'utf8')
+  const types = readFileSync(new URL('../../node/config/options.ts', import.meta.url), 'utf8')
+  const [source] = /^export interface BaseNodeOptions .*?^}/ms.exec(types)!
   const comments = source.replaceAll(/\n +\* /g, ' ').matchAll(/Default: ([\d,]*\d(?: MiB)?)[^/]*\/\s+readonly (\w+)/g)
   // The default of machineVersionMax rises with each release.
   const { machineVersionMax: _, ...config } = parseNodeOptions(valid)

@@ -122,6 +122,17 @@ it.each([true, false])('closes its clients when it has stopped, with thread: %s'
   await expect(node.connect({ logger: false })).rejects.toMatchObject({ code: 'Closed' })
 })
 
+it.each([true, false])('has stopped at the end of an `await using` block, with thread: %s', async (thread) => {
+  const { mesh, node } = await startAlone({ thread })
+  closeAfterTest(mesh)
+  {
+    await using held = node
+    await held.ready()
+  }
+  // This needs the same port and directory.
+  await (await mesh.startNode('n1')).ready()
+})
+
 it('raises the memory alarm by default, and rejects `failed` when its disk fails', async () => {
   const { mesh, node } = await startAlone({})
   closeAfterTest(mesh)

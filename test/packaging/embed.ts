@@ -3,7 +3,7 @@ import type { Client } from 'meshmq'
 import { startNode } from 'meshmq/node'
 
 export async function embed(): Promise<void> {
-  const node = await startNode({
+  await using node = await startNode({
     id: 'n1',
     listen: '127.0.0.1:7101',
     dataDir: './data/n1',

@@ -2,7 +2,7 @@
 import { request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import { buffer } from 'node:stream/consumers'
-import type { NodeStatus } from '../../node/admin/source.ts'
+import type { NodeStatus } from '../../node/base/node-status.ts'
 import { eventually } from './eventually.ts'
 
 /** The CA certificates that requests to `wss://` nodes trust, in PEM. */

@@ -6,7 +6,8 @@
  */
 
 import type { ObjectStore } from '../../node/bucket/store.ts'
-import type { BaseNodeOptions, NodeConfig } from '../../node/config/config.ts'
+import type { NodeConfig } from '../../node/config/config.ts'
+import type { BaseNodeOptions } from '../../node/config/options.ts'
 import { connectionTimersOf } from '../../node/config/peer-timeout.ts'
 import { GROUP, type NodeCore } from '../../node/core/core.ts'
 import type { Logger } from '../../node/logging/logger.ts'

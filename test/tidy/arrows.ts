@@ -139,9 +139,7 @@ export const areas: readonly Area[] = [
     name: 'record-batches',
     folder: 'node/record-batches',
     may: ['wire'],
-    packages: Object.fromEntries(
-      words('node @foxglove/wasm-zstd lz4-napi snappyjs').map((name) => [name, ['node/record-batches']]),
-    ),
+    packages: Object.fromEntries(words('node lz4-napi snappyjs').map((name) => [name, ['node/record-batches']])),
   },
   nodeArea('storage', '', { packages: { node: ['node'], level: ['node'] } }),
   nodeArea('net', 'ws', { packages: { node: ['node'], ws: ['node/net/frame-socket.ts'] } }),
@@ -209,7 +207,8 @@ export const areas: readonly Area[] = [
     packages: { node: ['node'], zod: ['node/adapters/sqs'] },
   },
   { ...adapterArea, folder: 'node/adapters/redis', may: [...adapterArea.may, 'redis-keyspace'] },
-  { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
+  { name: 'adapter-options', folder: 'node/adapters/options.ts', may: words('config adapter') },
+  { name: 'adapter-list', folder: 'node/adapters/list.ts', may: words('adapter-shared adapter adapter-options') },
   nodeArea('offline', 'storage memory checkpointing backup core', { packages: { node: ['node'] } }),
   // Users' tests import this. Nothing else in the product may.
   nodeArea('testing', 'client storage peers gateway checkpointing requests core listeners', {
@@ -219,7 +218,7 @@ export const areas: readonly Area[] = [
   nodeArea(
     'server',
     'ws client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
-      'bucket redis-keyspace adapter-shared adapter-list',
+      'bucket redis-keyspace adapter-shared adapter-options adapter-list',
     {
       folder: 'node',
       packages: { node: ['node'], nanoid: ['node/server.ts'] },

@@ -1,5 +1,5 @@
 /** The settings of the SQS adapter. */
-import type { AdapterOptions } from '../../config/config.ts'
+import type { AdapterOptions } from '../../config/options.ts'
 
 /** The node option `sqs`. */
 export interface SqsOptions extends AdapterOptions {

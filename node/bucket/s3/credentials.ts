@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import type { Clock } from '../../../raft/index.ts'
 import { decodeText } from '../../base/text-file.ts'
-import type { BucketOptions } from '../../config/bucket.ts'
+import type { BucketOptions } from '../../config/options.ts'
 import { BucketError } from '../store.ts'
 
 /** The file is read again after this time, so that rotated credentials need no restart. */
