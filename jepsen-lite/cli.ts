@@ -24,10 +24,10 @@ import {
   UsageError,
   whyNot,
 } from './options.ts'
+import { ownBin } from './own-files.ts'
 import { runReal } from './real-run.ts'
 import { introductionOf, summaryOf } from './report/summary.ts'
 import type { RunResult } from './run/result.ts'
-import { ownBin } from './run/versions.ts'
 import { workloads } from './workloads/index.ts'
 
 interface CliOptions {

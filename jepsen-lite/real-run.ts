@@ -3,9 +3,10 @@ import { mkdirSync } from 'node:fs'
 import process from 'node:process'
 import { Cluster } from './cluster/cluster.ts'
 import type { RunOptions } from './options.ts'
+import { ownModule } from './own-files.ts'
 import { writeResults } from './report/results.ts'
 import type { RunResult } from './run/result.ts'
-import { ownWorkloads, type RunHooks, runTest } from './run/run.ts'
+import { type RunHooks, runTest } from './run/run.ts'
 
 export async function runReal(
   options: RunOptions,
@@ -17,7 +18,7 @@ export async function runReal(
     terminal,
     stopped,
     startCluster: (needs) => Cluster.start(needs),
-    workloadModule: ownWorkloads,
+    workloadModule: ownModule('workloads/index'),
     execArgv: process.execArgv,
   })
   await writeResults(result, folder)

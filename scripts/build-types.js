@@ -6,15 +6,16 @@
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { entryPoints } from './bundle-library.js'
+import { libraries } from './bundle-node.js'
 import { reachableFiles } from './reachable-files.js'
 
 /** Copies the declarations that the entry points need from the folder `from` into the build in the folder `dist`. */
 export function buildTypes(from, dist) {
-  const sources = Object.values(entryPoints)
+  const sources = Object.values(libraries)
   const declarationOf = (source) => source.replace(/\.[jt]s$/, '.d.ts')
   for (const file of reachableFiles(from, sources.map(declarationOf), declarationOf)) {
     const text = readFileSync(path.join(from, file), 'utf8')
+    checkImports(file, text)
     const target = path.join(dist, 'types', file)
     mkdirSync(path.dirname(target), { recursive: true })
     writeFileSync(target, file.startsWith('client/') ? structural(text) : text)
@@ -25,6 +26,13 @@ export function buildTypes(from, dist) {
     const target = path.posix.relative(`/${path.posix.dirname(source)}`, `/types/${source.replace(/ts$/, 'js')}`)
     writeFileSync(path.join(dist, declarationOf(source)), `export * from '${target}'\n`)
   }
+}
+
+/** Users have no types of the bundled packages, and the declarations of the state machine lead to those. */
+function checkImports(file, text) {
+  const packages = Array.from(text.matchAll(/^(?:im|ex)port .* from '([^.].*)'/gm), ([, name]) => name)
+  const unwanted = file.startsWith('node/machine/') ? file : packages.find((name) => name !== '@opentelemetry/api')
+  if (unwanted !== undefined) throw new Error(`the public types reach ${unwanted}: move them to a file of their own`)
 }
 
 /**

@@ -1,8 +1,7 @@
 /**
- * Builds dist/: tsc compiles raft, wire, client, node and jepsen-lite to JavaScript and declarations. Then esbuild
- * bundles the entry points (bundle-library.js, bundle-commonjs.js), the command line (bundle-command.js), the dashboard
- * (bundle-dashboard.js), and the SDK for browsers. build-types.js selects the declarations. The single modules remain for
- * jepsen-lite, and for the tests of later releases.
+ * Builds dist/. tsc checks the types and compiles the single modules, which stay in the checkout, for the planted bugs of
+ * jepsen-lite and the tests of later releases. The package gets what esbuild makes for Node (bundle-node.js,
+ * bundle-commonjs.js) and for browsers (bundle-browser.js), and the declarations that build-types.js selects.
  *
  * `prepare` runs this script, so `npm ci` leaves a checkout that runs, and `npm pack` packs a fresh build.
  *
@@ -13,7 +12,6 @@
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
-  chmodSync,
   copyFileSync,
   existsSync,
   readdirSync,
@@ -27,7 +25,6 @@ import {
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import process from 'node:process'
-import { addNotices } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
 const dist = path.join(root, 'dist')
@@ -36,7 +33,6 @@ const staging = path.join(root, 'dist.new')
 /** All declarations, of which the package needs only some. */
 const declarations = path.join(staging, 'declarations')
 const previous = path.join(root, 'dist.old')
-const command = 'bin/meshmq.js'
 /** This file holds the hash of the sources that dist/ was built from. */
 const stamp = 'built-from'
 const inputs = [
@@ -48,10 +44,9 @@ const inputs = [
   'dashboard',
   'scripts/build.js',
   'scripts/build-types.js',
-  'scripts/bundle-command.js',
+  'scripts/bundle-browser.js',
   'scripts/bundle-commonjs.js',
-  'scripts/bundle-dashboard.js',
-  'scripts/bundle-library.js',
+  'scripts/bundle-node.js',
   'scripts/bundle-notices.js',
   'scripts/lua/generate.js',
   'scripts/reachable-files.js',
@@ -68,21 +63,18 @@ if (isBuiltFrom(sources)) {
   requireBuildTools()
   // These need the tools, so a static import would fail before the check.
   const { buildTypes } = await import('./build-types.js')
-  const { bundleCommand } = await import('./bundle-command.js')
+  const { bundleDashboard, bundleSdk } = await import('./bundle-browser.js')
   const { bundleCommonJs } = await import('./bundle-commonjs.js')
-  const { bundleDashboard } = await import('./bundle-dashboard.js')
-  const { bundleLibrary } = await import('./bundle-library.js')
+  const { bundleForNode } = await import('./bundle-node.js')
   const { LUA_MODULE } = await import('./lua/generate.js')
   rmSync(staging, { recursive: true, force: true })
   compile()
   copyFileSync(path.join(root, LUA_MODULE), path.join(staging, LUA_MODULE))
-  // npm links `bin` files as they are.
-  chmodSync(await bundleCommand(path.join(staging, path.dirname(command))), 0o755)
-  await bundleLibrary(path.join(staging, 'lib'))
+  await bundleForNode(staging)
   await bundleCommonJs(path.join(staging, 'lib'), path.join(staging, 'cjs'))
   buildTypes(declarations, staging)
   rmSync(declarations, { recursive: true })
-  await bundleForBrowsers(path.join(staging, 'client/browser.js'))
+  await bundleSdk(staging)
   await bundleDashboard(path.join(staging, 'dashboard'))
   replaceDist()
 }
@@ -140,7 +132,7 @@ function linkCommand() {
   if (process.platform === 'win32' || !existsSync(commands)) return
   const link = path.join(commands, 'meshmq')
   rmSync(link, { force: true })
-  symlinkSync(path.join('../../dist', command), link)
+  symlinkSync('../../dist/bin/meshmq.js', link)
 }
 
 /**
@@ -156,35 +148,4 @@ function compile() {
   const args = [tsc, '-p', path.join(root, 'tsconfig.build.json'), '--noEmitOnError', ...folders]
   const run = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' })
   if (run.status !== 0) process.exit(run.status ?? 1)
-}
-
-/**
- * Makes one file without Node built-ins and without `eval`, which a page's content security policy may forbid. The
- * normal build of msgpackr compiles decoders with `new Function`, so the alias selects another one.
- */
-async function bundleForBrowsers(outfile) {
-  const esbuild = await import('esbuild')
-  const { metafile, outputFiles } = await esbuild.build({
-    absWorkingDir: root,
-    entryPoints: ['client/browser.ts'],
-    outfile,
-    bundle: true,
-    platform: 'browser',
-    format: 'esm',
-    target: 'es2022',
-    alias: { msgpackr: 'msgpackr/index-no-eval' },
-    legalComments: 'inline',
-    metafile: true,
-    write: false,
-    logLevel: 'warning',
-  })
-  // With platform "browser" an import of a built-in is an error, unless a package's `browser` field replaces it with
-  // nothing.
-  const blanked = Object.keys(metafile.inputs).filter((input) => input.startsWith('(disabled):'))
-  if (blanked.length > 0) throw new Error(`the browser bundle imports Node built-ins: ${blanked.join(', ')}`)
-  const code = outputFiles[0].text
-  if (/\bnew Function\b|\beval\(/.test(code)) throw new Error('the browser bundle compiles code from strings')
-  writeFileSync(outfile, code)
-  addNotices(outfile, metafile)
-  console.log(`dist/client/browser.js  ${(statSync(outfile).size / 1024).toFixed(1)} KiB, self-contained`)
 }

@@ -1,23 +1,37 @@
 /**
- * Adds the license notices of the packages in a bundle to the bundle itself, as their licenses demand. They are a
- * comment in the file, so they are included even when only that file is distributed, as to a browser.
+ * Runs esbuild, and ends each file with the license notices of the packages in it, as their licenses demand. So they are
+ * included even when only that file is distributed, as to a browser.
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { build } from 'esbuild'
 
 const root = path.resolve(import.meta.dirname, '..')
 const NOTICE_FILE = /^(licen[cs]e|copying|notice|copyright)/i
 
-/** Adds the notices for all outputs in esbuild's `metafile` to the end of `file`. Source maps stay valid. */
-export function addNotices(file, metafile) {
-  const inputs = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs))
-  const folders = new Set(inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []))
-  const notices = new Set([...folders].map((folder) => noticeOf(path.resolve(root, folder))).sort())
-  const text = ['This bundle contains the following packages.', ...notices].join('\n\n---\n\n').replaceAll('*/', '* /')
-  const code = readFileSync(file, 'utf8')
-  // The link to the source map must stay in the last line.
-  const link = /\/\/# sourceMappingURL=\S+\n$/.exec(code)?.[0] ?? ''
-  writeFileSync(file, `${code.slice(0, code.length - link.length)}/*! ${text}\n*/\n${link}`)
+/** Takes the options of esbuild, and resolves with its `metafile`. Source maps stay valid. */
+export async function bundle(options) {
+  const common = { absWorkingDir: root, bundle: true, format: 'esm', legalComments: 'inline', logLevel: 'warning' }
+  const { metafile, outputFiles } = await build({ ...common, ...options, metafile: true, write: false })
+  for (const { path: file, text } of outputFiles) {
+    const notices = noticesOf(metafile.outputs[path.relative(root, file).replaceAll('\\', '/')])
+    // The link to the source map must stay in the last line.
+    const end = options.sourcemap && file.endsWith('.js') ? text.lastIndexOf('//# sourceMappingURL=') : text.length
+    mkdirSync(path.dirname(file), { recursive: true })
+    writeFileSync(file, text.slice(0, end) + notices + text.slice(end))
+  }
+  return metafile
+}
+
+/** The folders of the packages that have code in an output of esbuild. */
+export function packagesIn({ inputs }) {
+  return new Set(Object.keys(inputs).flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []))
+}
+
+function noticesOf(output) {
+  const notices = new Set([...packagesIn(output)].map((folder) => noticeOf(path.resolve(root, folder))).sort())
+  const text = ['This file contains the following packages.', ...notices].join('\n\n---\n\n').replaceAll('*/', '* /')
+  return notices.size === 0 ? '' : `/*! ${text}\n*/\n`
 }
 
 /** Throws if the package has no license file, so that a new dependency cannot ship without its notice. */

@@ -38,7 +38,7 @@ const installedClient = path.join(service, 'node_modules/meshmq-client')
 const tool = (name) => path.join(root, 'node_modules/.bin', name)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
 /** The disk space of the project's node_modules on Linux, in blocks of 4 KiB. */
-const INSTALLED_MIB_MAX = 90
+const INSTALLED_MIB_MAX = 42
 let tarball
 let clientTarball
 
@@ -48,7 +48,7 @@ writeFileSync(path.join(project, 'package.json'), '{ "name": "consumer", "privat
 try {
   const installs = [
     ['npm pack, npm install of the tarball into an empty project', packAndInstall],
-    ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
+    ['meshmq-client: npm install gets the SDK and its two dependencies', installClient],
   ]
   const checks = [
     ['the tarball holds what users need and nothing else', contents],
@@ -68,8 +68,10 @@ try {
     ['TypeScript: module commonjs, as up to 5.9 by default', () => typeScript('tsconfig.commonjs.json')],
     ['the command: npx meshmq --version', command],
     ['the command: meshmq migrate, without ioredis', () => runInProject('migrate.mjs')],
+    ['the command: meshmq chaos, with a workload, embedded nodes and an application', chaos],
     ['npm install from the git URL builds the package', installFromGit],
     ['a browser bundle: no Node in it, no eval, the same exports', browser],
+    ['a browser bundle: only the modules that the page imports', smallPage],
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw', () => succeed(tool('attw'), [tarball, '--no-emoji'], { timeoutMs: 600_000 })],
     ['meshmq-client: its README has no dead links', () => checkPages(installedClient)],
@@ -100,23 +102,30 @@ async function installFromGit() {
   await runCleanly(process.execPath, ['use.mjs'], { cwd })
 }
 
-/** The tarball must hold compiled code, declarations and the manual with its examples, but no sources, tests or scripts. */
+/** The tarball must hold bundles, declarations, the manual and the files that it cites, and nothing for maintainers. */
 async function contents() {
   const files = readdirSync(installed, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => path.relative(installed, path.join(entry.parentPath, entry.name)))
   const compiled = ['dist/client/browser.js', 'dist/bin/meshmq.js', 'dist/dashboard/index.html']
-  const monitoring = ['monitoring/alerts.yml', 'monitoring/grafana-dashboard.json']
-  for (const needed of ['LICENSE', 'README.md', 'CHANGELOG.md', ...compiled, ...monitoring]) {
+  const cited = [
+    'monitoring/alerts.yml',
+    'monitoring/grafana-dashboard.json',
+    'deploy/meshmq.service',
+    'deploy/helm/meshmq/Chart.yaml',
+  ]
+  for (const needed of ['LICENSE', 'README.md', 'CHANGELOG.md', ...compiled, ...cited]) {
     expect(files.includes(needed), `${needed} is missing`)
   }
   const expected = [
-    /^dist\/(.*(\.js|\.d\.ts)|(bin|lib)\/.*\.js\.map|cjs\/.*\.cjs|types\/package\.json|dashboard\/.*\.(html|css|svg))$/,
+    /^dist\/((bin|lib)\/.*\.js(\.map)?|cjs\/.*\.cjs|dashboard\/.*\.(js|html|css|svg))$/,
+    /^dist\/(browser\/(client|wire)\/.*\.js|client\/browser\.js|.*\.d\.ts|types\/package\.json)$/,
+    /^deploy\/(Dockerfile.*|.*\.(yaml|json|tpl|cfg|service|timer))$/,
     /^monitoring\/.*\.(yml|json)$/,
-    /^(docs|bench|jepsen-lite)\/.*\.(md|png|svg)$/,
+    /^(docs|bench|jepsen-lite)\/(?!internals\/).*\.(md|png|svg)$/,
     /^docs\/reference\/definitions\.schema\.json$/,
     /^examples\/(README\.md|.*\.ts|(chaos|shop)\/.*\.(js|html)|outbox\/(README\.md|schema\.sql)|nestjs\/(package\.json|tsconfig\.json|README\.md))$/,
-    /^([A-Z]+(\.md)?|package\.json)$/,
+    /^((README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/,
   ]
   const unexpected = files.filter((file) => !expected.some((pattern) => pattern.test(file)))
   expect(unexpected.length === 0, `files that users do not need: ${unexpected.join(', ')}`)
@@ -214,24 +223,39 @@ async function command() {
   expect(code !== 0 && stderr !== '', 'an unknown command is not rejected')
 }
 
+/** These runs load every file that `chaos` finds by its path. They are too short for a verdict on a slow machine. */
+async function chaos() {
+  const common = ['--no-install', 'meshmq', 'chaos', '--seconds', '3', '--seed', '1', '--nodes', '1', '--nemesis']
+  for (const [args, expected] of [
+    [['lost-writes'], /drain: \d+ succeeded/],
+    [['none', '--embedded'], /drain: \d+ succeeded/],
+    [['none', '--run', 'node --version', '--check', 'node --version'], /your check has passed/],
+  ]) {
+    const { code, stdout, stderr } = await run('npx', [...common, ...args], { cwd: project })
+    expect(code !== 1 && expected.test(stdout), `${args.join(' ')} ends with ${code}:\n${stdout}${stderr}`)
+  }
+}
+
+function bundlePage(options) {
+  const forPages = { bundle: true, platform: 'browser', format: 'iife', metafile: true, write: false }
+  return build({ absWorkingDir: project, logLevel: 'silent', ...forPages, ...options })
+}
+
+async function smallPage() {
+  const stdin = { contents: "import { topic } from 'meshmq'; console.log(topic('orders'))", resolveDir: project }
+  const [{ text }] = (await bundlePage({ stdin, minify: true })).outputFiles
+  expect(text.length < 20_000, `a page that imports only topic has ${text.length} characters`)
+}
+
 /**
  * Bundles a page for browsers and runs it in a VM context that has only a browser's globals and cannot compile strings, as
  * under a content security policy.
  */
 async function browser() {
-  const { metafile, outputFiles } = await build({
-    absWorkingDir: project,
-    entryPoints: ['page.js'],
-    bundle: true,
-    platform: 'browser',
-    format: 'iife',
-    metafile: true,
-    write: false,
-    logLevel: 'silent',
-  })
-  const inputs = Object.keys(metafile.inputs)
-  const own = inputs.filter((file) => file.includes('node_modules/'))
-  expect(own.join() === 'node_modules/meshmq/dist/client/browser.js', `the bundle contains ${inputs.join(', ')}`)
+  const { metafile, outputFiles } = await bundlePage({ entryPoints: ['page.js'] })
+  const others = Object.keys(metafile.inputs).filter((file) => !file.startsWith('node_modules/meshmq/dist/browser/'))
+  expect(others.join() === 'page.js', `the bundle contains ${others.join(', ')}`)
+  expect(!/\bnew Function\b|\beval\(/.test(outputFiles[0].text), 'the bundle compiles code from strings')
   const globals = { TextEncoder, TextDecoder, AbortController, AbortSignal, Event, EventTarget, URL, DOMException }
   const timers = { setTimeout, clearTimeout, setInterval, clearInterval, queueMicrotask, performance }
   const page = { ...globals, ...timers, console, crypto, WebSocket: class {}, found: undefined }
@@ -252,7 +276,7 @@ async function installClient() {
   await succeed('npm', ['install', ...flags, clientTarball], { cwd: service })
   const isPackage = (name) => existsSync(path.join(service, 'node_modules', name, 'package.json'))
   const packages = readdirSync(path.join(service, 'node_modules')).filter(isPackage).sort().join()
-  expect(packages === 'meshmq-client,msgpackr,nanoid,ws', `it installs ${packages}`)
+  expect(packages === 'meshmq-client,msgpackr,ws', `it installs ${packages}`)
 }
 
 /** The node comes from the other project. */

@@ -15,13 +15,14 @@ import { root, succeed } from './run.js'
 /** test/tidy/arrows.ts ensures that `client` and `wire` import no other folder. */
 const TYPES = ['client', 'wire', 'package.json'].map((name) => `dist/types/${name}`)
 const FILES = [
+  'dist/browser',
   'dist/client/browser.js',
   'dist/client/index.d.ts',
   'dist/client/opentelemetry.d.ts',
   ...TYPES,
   'LICENSE',
 ]
-const DEPENDENCIES = ['msgpackr', 'nanoid', 'ws']
+const DEPENDENCIES = ['msgpackr', 'ws']
 const PEER_DEPENDENCIES = ['@opentelemetry/api']
 const ENTRY_POINTS = ['.', './opentelemetry', './package.json']
 const INHERITED = ['version', 'license', 'type', 'engines', 'main', 'types', 'sideEffects']

@@ -77,7 +77,9 @@ function packageEntryPoints(): string[] {
     else for (const each of Object.values(value)) collect(each as string | Record<string, unknown>)
   }
   for (const value of Object.values(manifest.exports)) collect(value)
-  const built = targets.map((target) => /^(?:\.\/)?dist\/(?!lib\/)(?:types\/)?(.*?)(?:\.d\.ts|\.js)$/.exec(target)?.[1])
+  const built = targets.map(
+    (target) => /^(?:\.\/)?dist\/(?!lib\/|browser\/)(?:types\/)?(.*?)(?:\.d\.ts|\.js)$/.exec(target)?.[1],
+  )
   return [...new Set(built.filter((file) => file !== undefined))].map((file) => `${file}.ts`)
 }
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
-import { bundleLibrary } from '../../scripts/bundle-library.js'
+import { bundleForNode } from '../../scripts/bundle-node.js'
 import type { Counts } from './workloads/workload.ts'
 
 /** The name in the baseline → the file of the bundle. */
@@ -20,7 +20,7 @@ const programOf = (file: string) => `
   session.connect()
   session.on('Debugger.scriptParsed', ({ params: { url, length } }) => /^file:.*js$/.test(url) && lengths.push(length))
   session.post('Debugger.enable')
-  await import('./${file}')
+  await import('./lib/${file}')
   console.log(JSON.stringify({ 'files loaded': lengths.length, 'characters loaded': lengths.reduce((a, b) => a + b) }))`
 
 export async function countImports(names: readonly string[]): Promise<Record<string, Counts>> {
@@ -30,7 +30,7 @@ export async function countImports(names: readonly string[]): Promise<Record<str
   mkdirSync(data, { recursive: true })
   const folder = mkdtempSync(path.join(data, 'guard-'))
   try {
-    await bundleLibrary(folder)
+    await bundleForNode(folder)
     const counts: Record<string, Counts> = {}
     for (const name of names) {
       const args = ['--input-type=module', '--eval', programOf(imports[name]!)]

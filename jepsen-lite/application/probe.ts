@@ -48,9 +48,8 @@ export const probe: Workload = {
   check: () => ({ valid: 'unknown', anomalies: [], counts: {}, reason: 'the check was not run' }),
 }
 
-/** A worker finds the workload in this list, and the list in `probeModule`. */
+/** A worker loads this file, and finds the workload in this list. */
 export const workloads: readonly Workload[] = [probe]
-export const probeModule = import.meta.filename
 
 /** Resolves with the number of messages that are still ready or in flight. */
 async function drain(client: Client): Promise<number> {

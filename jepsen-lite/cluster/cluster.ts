@@ -5,7 +5,7 @@
 
 import type { ChildProcess } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
-import { askHost, hostProgram } from '../hosts/requests.ts'
+import { askHost } from '../hosts/requests.ts'
 import type {
   EndFileFault,
   ExpectedEnd,
@@ -17,6 +17,7 @@ import type {
   OwnEndings,
   Totals,
 } from '../nemesis.ts'
+import { builtModule } from '../own-files.ts'
 import type { Random } from '../random.ts'
 import type { AdapterUrls } from '../workload.ts'
 import { forEachAdapter } from './adapters.ts'
@@ -141,7 +142,7 @@ export class Cluster implements FaultTarget {
       const launch = new NodeLaunch(plan, needs, random.fork(`files of ${plan.id}`))
       const process = new NodeProcess({
         ...plan,
-        bin: options.embedded ? hostProgram() : bin,
+        bin: options.embedded ? builtModule('hosts/host') : bin,
         nodeArgs: launch.nodeArgs,
         env: launch.env,
         runBy: network.commandFor(plan.id),

@@ -1,7 +1,6 @@
 /** Builds the command line that loads the file shim into a node. */
-import { existsSync } from 'node:fs'
-import { dirname, extname, join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
+import { builtModule } from '../own-files.ts'
 
 export const SHIM_VARIABLE = 'MESHMQ_FILE_SHIM'
 
@@ -22,19 +21,6 @@ export interface ShimLaunch {
 }
 
 /** `shim` is the path of the shim's JavaScript; the default is that of this build. Throws if the build is missing. */
-export function shimLaunch(paths: ShimPaths, shim = shimFile()): ShimLaunch {
+export function shimLaunch(paths: ShimPaths, shim = builtModule('files/shim')): ShimLaunch {
   return { args: ['--import', pathToFileURL(shim).href], env: { [SHIM_VARIABLE]: JSON.stringify(paths) } }
-}
-
-/**
- * The path of the compiled shim, even if this code runs as TypeScript. A node under test must load nothing that users'
- * nodes do not load, above all no compiler.
- */
-function shimFile(): string {
-  const here = fileURLToPath(import.meta.url)
-  if (extname(here) === '.js') return join(dirname(here), 'shim.js')
-  const root = join(dirname(here), '..', '..')
-  const compiled = join(root, 'dist/jepsen-lite/files/shim.js')
-  if (!existsSync(compiled)) throw new Error(`${compiled} is missing: run npm run build`)
-  return compiled
 }

@@ -1,19 +1,12 @@
 /** The runner's side of the requests with which faults make a host misbehave, or its node leave. */
 import type { ChildProcess } from 'node:child_process'
-import path from 'node:path'
 import type { HostAnswer, HostRequest } from '../nemesis.ts'
-import { ownPackage } from '../run/versions.ts'
 
 /** These messages share the channel with those of the clients (workers/protocol.ts). */
 export type ToHost = { readonly type: 'ask'; readonly call: number; readonly request: HostRequest }
 export type FromHost = { readonly type: 'answer'; readonly call: number; readonly answer: HostAnswer }
 
 let calls = 0
-
-/** The compiled host, even if this code runs as TypeScript, so that the node is the one that users get. */
-export function hostProgram(): string {
-  return path.join(ownPackage().folder, 'dist/jepsen-lite/hosts/host.js')
-}
 
 /** Resolves with undefined if the host is down, or ends before it answers. */
 export function askHost(child: ChildProcess | undefined, request: HostRequest): Promise<HostAnswer | undefined> {

@@ -1,7 +1,7 @@
 /** Builds the command that repeats a run. */
 import { shellWord } from '../../node/base/shell-word.ts'
+import { ownBin } from '../own-files.ts'
 import type { RunSettings } from '../run/result.ts'
-import { ownBin } from '../run/versions.ts'
 
 /**
  * Builds a command that works in a project that has installed meshmq, and in a checkout. It names every setting, so that

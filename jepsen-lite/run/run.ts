@@ -7,11 +7,11 @@ import path from 'node:path'
 import { connect } from '../../client/index.ts'
 import { Application } from '../application/application.ts'
 import { environmentOf } from '../application/environment.ts'
-import { probeModule } from '../application/probe.ts'
 import { undecodables } from '../check/deliveries.ts'
 import { HostPool } from '../hosts/host-pool.ts'
 import type { LaunchNeeds } from '../nemesis.ts'
 import type { RunOptions } from '../options.ts'
+import { ownModule } from '../own-files.ts'
 import { type Random, seeded } from '../random.ts'
 import { type ClientPool, WorkerPool } from '../workers/pool.ts'
 import type { WorkerOptions } from '../workers/worker-process.ts'
@@ -174,7 +174,7 @@ class Run {
       await client.close()
     }
     const { workloadModule, execArgv } = this.#hooks
-    const module = settings.application ? probeModule : workloadModule
+    const module = settings.application ? ownModule('application/probe') : workloadModule
     const clients: WorkerOptions = {
       begin: { type: 'begin', module, workload: workload.name, connectOptions, adapterUrls, concurrency },
       execArgv,
@@ -388,6 +388,3 @@ function launchOf(needs: readonly LaunchNeeds[]): LaunchNeeds {
 function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
-
-/** The file that workers load. It is compiled if this file is, and a source file otherwise. */
-export const ownWorkloads = path.join(import.meta.dirname, `../workloads/index${path.extname(import.meta.filename)}`)

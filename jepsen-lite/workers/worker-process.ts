@@ -3,8 +3,8 @@
  * response or with the exit of the process.
  */
 import { type ChildProcess, fork } from 'node:child_process'
-import path from 'node:path'
 import type { Completion, Json, Operation } from '../history.ts'
+import { ownModule } from '../own-files.ts'
 import { OpenCalls } from './open-calls.ts'
 import type { FromWorker, ToWorker } from './protocol.ts'
 
@@ -30,9 +30,6 @@ const STOP_MS = 5_000
 /** The type of the response to `close`. */
 const CLOSED: FromWorker['type'] = 'closed'
 
-/** The worker's program. It is compiled if this file is, and a source file otherwise. */
-const program = path.join(import.meta.dirname, `worker${path.extname(import.meta.filename)}`)
-
 export class WorkerProcess {
   readonly #child: ChildProcess
   readonly #options: WorkerOptions
@@ -48,7 +45,11 @@ export class WorkerProcess {
   constructor(options: WorkerOptions, host?: ChildProcess) {
     this.#options = options
     this.#child =
-      host ?? fork(program, { execArgv: [...options.execArgv], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
+      host ??
+      fork(ownModule('workers/worker'), {
+        execArgv: [...options.execArgv],
+        stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      })
     this.#child.on('message', (message) => this.#onMessage(message as FromWorker))
     // The worker's last messages may arrive after its exit event, so also wait for its IPC channel to close.
     const silent = this.#child.connected && new Promise((resolve) => this.#child.once('disconnect', resolve))

@@ -38,22 +38,26 @@ function sbomOf(checkout: string): string {
   mkdirSync(folder, { recursive: true })
   const manifest = JSON.parse(readFileSync(path.join(checkout, 'package.json'), 'utf8')) as Manifest
   const { devDependencies, peerDependencies: _, ...rest } = manifest
-  for (const name of bundledOf(checkout, Object.keys(devDependencies))) rest.dependencies[name] = devDependencies[name]!
+  const bundled = bundledOf(checkout)
+  // The others come with the packages that depend on them.
+  for (const name of bundled) if (name in devDependencies) rest.dependencies[name] = devDependencies[name]!
   writeFileSync(path.join(folder, 'package.json'), JSON.stringify(rest))
   copyFileSync(path.join(checkout, 'package-lock.json'), path.join(folder, 'package-lock.json'))
   run(folder, 'npm', 'prune', '--package-lock-only', '--ignore-scripts')
   const sbom = run(folder, 'npm', 'sbom', '--package-lock-only', '--sbom-format=cyclonedx', '--sbom-type=application')
   const { components } = JSON.parse(sbom) as { components: { name: string }[] }
-  const missing = Object.keys(rest.dependencies).filter((name) => !components.some((each) => each.name === name))
-  if (missing.length > 0) throw new ReleaseError(`The SBOM lacks ${missing.join(', ')}.`)
+  const missing = bundled
+    .union(new Set(Object.keys(rest.dependencies)))
+    .difference(new Set(components.map(({ name }) => name)))
+  if (missing.size > 0) throw new ReleaseError(`The SBOM lacks ${[...missing].join(', ')}.`)
   return sbom
 }
 
 /** The packages that have a license notice in a bundle (scripts/bundle-notices.js), and the Lua interpreter. */
-function bundledOf(checkout: string, names: readonly string[]): string[] {
+function bundledOf(checkout: string): Set<string> {
   const dist = path.join(checkout, 'dist')
   const noticed = readdirSync(dist, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.js'))
     .flatMap((file) => [...readFileSync(path.join(dist, file), 'utf8').matchAll(/^---\n\n(\S+) \d/gm)])
-  return names.filter((name) => name === 'wasmoon-lua5.1' || noticed.some(([, each]) => each === name))
+  return new Set(['wasmoon-lua5.1', ...noticed.map(([, name]) => name!)])
 }

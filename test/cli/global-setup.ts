@@ -1,7 +1,6 @@
 /** Bundles the command line once for a run of vitest. All projects and test files of the run use that bundle. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { pathToFileURL } from 'node:url'
 import type { TestProject } from 'vitest/node'
 
 declare module 'vitest' {
@@ -18,9 +17,7 @@ export async function setup({ vitest }: TestProject): Promise<(() => void) | und
   const data = path.join(root, 'data')
   mkdirSync(data, { recursive: true })
   const folder = mkdtempSync(path.join(data, 'test-cli-'))
-  const { bundleCommand } = (await import(pathToFileURL(path.join(root, 'scripts/bundle-command.js')).href)) as {
-    bundleCommand(folder: string): Promise<string>
-  }
-  vitest.provide('cliProgram', await bundleCommand(folder))
+  const { bundleForNode } = await import('../../scripts/bundle-node.js')
+  vitest.provide('cliProgram', await bundleForNode(folder))
   return () => rmSync(folder, { recursive: true, force: true })
 }

@@ -239,8 +239,10 @@ it('the build of the image gets all files that make the package', () => {
   const passed = [...read('Dockerfile.dockerignore').matchAll(/^!(.*)$/gm)].map(([, file]) => file)
   const inputs = /^const inputs = (\[.*?\])$/ms.exec(readFileSync(path.join(root, 'scripts/build.js'), 'utf8'))![1]!
   const { files } = parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { files: string[] }
-  const needed = [...(parse(inputs) as string[]), ...files.filter((file) => !/^!?dist/.test(file))]
+  const needed = [...(parse(inputs) as string[]), ...files.filter((file) => !/^(!|dist)/.test(file))]
   for (const file of needed) expect(passed).toContain(file.split('/')[0])
+  // The last line that matches a file decides.
+  expect(read('Dockerfile.dockerignore')).toContain('!deploy\ndeploy/.env\n')
 })
 
 it('the image gets its packages from the lock file, and has the command of the package', () => {

@@ -34,6 +34,7 @@ const inputs = [
   'node',
   'jepsen-lite',
   'dashboard',
+  'deploy',
   'monitoring',
   'scripts',
   'package.json',
@@ -137,6 +138,8 @@ async function install(made: string): Promise<void> {
     for (const input of inputs) cpSync(path.join(root, input), path.join(source, input), { recursive: true })
     const dist = path.join(root, 'dist')
     if (existsSync(dist)) cpSync(dist, path.join(source, 'dist'), { recursive: true })
+    // A checkout may have the secrets of compose.yaml. The packaging check fails if they are packed.
+    writeFileSync(path.join(source, 'deploy/.env'), 'MESHMQ_SECRET=secret\n')
     symlinkSync(path.join(root, 'node_modules'), path.join(source, 'node_modules'))
     await npm(source, 'pack', '--pack-destination', scratch)
     const tarball = readdirSync(scratch).find((file) => file.endsWith('.tgz'))!

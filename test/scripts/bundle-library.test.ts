@@ -7,7 +7,7 @@ import { build } from 'esbuild'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import * as sdk from '../../client/index.ts'
 import { bundleCommonJs } from '../../scripts/bundle-commonjs.js'
-import { bundleLibrary } from '../../scripts/bundle-library.js'
+import { bundleForNode } from '../../scripts/bundle-node.js'
 import { freePorts } from '../support/place.ts'
 
 let folder: string
@@ -18,7 +18,7 @@ beforeAll(async () => {
   writeFileSync(path.join(folder, 'package.json'), '{ "name": "service" }')
   const installed = path.join(folder, 'node_modules/meshmq')
   for (const file of ['package.json', 'LICENSE']) cpSync(path.join(data, '..', file), path.join(installed, file))
-  await bundleLibrary(path.join(installed, 'dist/lib'))
+  await bundleForNode(path.join(installed, 'dist'))
   await bundleCommonJs(path.join(installed, 'dist/lib'), path.join(installed, 'dist/cjs'))
 })
 afterAll(() => rmSync(folder, { recursive: true }))

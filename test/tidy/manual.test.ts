@@ -67,10 +67,13 @@ it.each([
 // The packaging check does the same with a real tarball, which takes a build. Here, `files` is read as plain paths.
 it('the pages of the package link only to files that it contains', () => {
   const { files } = JSON.parse(readText('package.json')) as { files: string[] }
-  const packed = [...files.filter((file) => !/^!?dist\b/.test(file)), 'README.md', 'LICENSE', 'package.json']
-  expect(packed.filter((file) => /[!*]/.test(file))).toEqual([])
-  const isPacked = (file: string) => packed.some((each) => `${file}/`.startsWith(`${each}/`))
-  const pages = [...packed.filter((file) => file.endsWith('.md')), ...pagesIn('docs'), 'examples/README.md']
+  expect(files.filter((file) => file.includes('*'))).toEqual([])
+  const packed = [...files, 'README.md', 'LICENSE', 'package.json']
+  const isListed = (file: string) => packed.some((each) => `${file}/`.startsWith(`${each}/`))
+  const isPacked = (file: string) => isListed(file) && !isListed(`!${file}`)
+  const pages = [...packed.filter((file) => file.endsWith('.md')), ...pagesIn('docs'), 'examples/README.md'].filter(
+    isPacked,
+  )
   const dead = pages.flatMap((page) =>
     checkLinks(readText(page), path.posix.dirname(page), isPacked).map((problem) => `${page}: ${problem}`),
   )

@@ -1,5 +1,5 @@
 /**
- * Maps printed stack traces from the bundle (scripts/bundle-command.js) to the source files. Node's own source map
+ * Maps printed stack traces from the bundle (scripts/bundle-node.js) to the source files. Node's own source map
  * support reads all maps at startup, which would slow down the start of a node.
  *
  * Here a map is read when a trace is printed. That blocks the event loop for a tenth of a second, so it must not happen

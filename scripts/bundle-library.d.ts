@@ -1,2 +1,0 @@
-/** The types of bundle-library.js, for the guard and the tests. */
-export function bundleLibrary(folder: string): Promise<void>
