@@ -11,6 +11,7 @@ import { shimLaunch } from '../files/launch.ts'
 import { rollBack } from '../files/roll-back.ts'
 import { mountSmallDisk } from '../files/small-disk.ts'
 import type { EndFileFault, FileFault, LaunchNeeds, Totals } from '../nemesis.ts'
+import { builtModule } from '../own-files.ts'
 import type { Random } from '../random.ts'
 import type { NodePlan } from './layout.ts'
 
@@ -36,7 +37,7 @@ export class NodeLaunch {
     this.#needs = needs
     this.#random = random
     this.#clockFile = path.join(path.dirname(plan.log), `${plan.id}.clock`)
-    const shim = needs.shim ? shimLaunch(plan) : { args: [], env: {} }
+    const shim = needs.shim ? shimLaunch(plan, builtModule('files/shim')) : { args: [], env: {} }
     const clock = needs.fakeClock ? fakeClockLaunch(this.#clockFile) : { env: {} }
     const heapMib = needs.heapsMib?.[(Number(plan.id.slice(1)) - 1) % needs.heapsMib.length]
     this.nodeArgs = [...shim.args, ...(heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`])]

@@ -1,6 +1,5 @@
 /** Builds the command line that loads the file shim into a node. */
 import { pathToFileURL } from 'node:url'
-import { builtModule } from '../own-files.ts'
 
 export const SHIM_VARIABLE = 'MESHMQ_FILE_SHIM'
 
@@ -20,7 +19,7 @@ export interface ShimLaunch {
   readonly env: Readonly<Record<string, string>>
 }
 
-/** `shim` is the path of the shim's JavaScript; the default is that of this build. Throws if the build is missing. */
-export function shimLaunch(paths: ShimPaths, shim = builtModule('files/shim')): ShimLaunch {
+/** `shim` is the path of the shim's JavaScript. */
+export function shimLaunch(paths: ShimPaths, shim: string): ShimLaunch {
   return { args: ['--import', pathToFileURL(shim).href], env: { [SHIM_VARIABLE]: JSON.stringify(paths) } }
 }
