@@ -21,7 +21,7 @@ import { eventually } from '../support/eventually.ts'
 import { IdentityProvider } from '../support/identity-provider.ts'
 import { hasAllRuns } from '../support/property.ts'
 import { loadObjects } from './objects.ts'
-import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
+import { ACCESS_KEY_SECRET, patientAdapterOptions, SECRET, TOKEN } from './protocol-clients.ts'
 import { expectProtocolsContinue } from './protocol-rules.ts'
 import { type Issued, readProtocolState } from './protocol-state.ts'
 import { unpack } from './released.ts'
@@ -30,6 +30,13 @@ import { expectVersion6Continues, type Version6Report, waitForUploads } from './
 import { CLERK, readVersion6State } from './version-6-state.ts'
 import { expectVersion7Continues, readVersion7State } from './version-7-state.ts'
 import { expectVersion9Continues, readVersion9State } from './version-9-state.ts'
+import {
+  CUSTOMER,
+  expectOutageCounted,
+  expectVersion10Continues,
+  readVersion10State,
+  type Version10Report,
+} from './version-10-state.ts'
 
 /** What the release reported about its data. */
 interface Report {
@@ -47,6 +54,8 @@ interface Report {
   readonly version7?: object
   /** From release 0.7.0 on. */
   readonly version9?: object
+  /** From release 0.8.0 on. */
+  readonly version10?: Version10Report
 }
 
 /** The data of a release, and the way in which a cluster got it. */
@@ -92,6 +101,21 @@ describe.each(newestOrAll(releasesFrom('0.2.0')))('all features of release $vers
     expect((await repairNode(mesh.dataDir('n1'))).findings).toEqual([])
     await check(mesh, { ...withBucket, isRestored: false, late: ['after the backup'] })
   })
+
+  if (report.version10) {
+    test('include a member that has joined, and that comes back at a new address', async () => {
+      const mesh = await withDirectories(folder)
+      const founders = { n1: mesh.url('n1'), n2: mesh.url('n2') }
+      const joined = { cluster: undefined, join: [founders.n1], advertise: mesh.url('n3') }
+      const optionsOf = (id: string) => ({ secret: SECRET, ...(id in founders ? { cluster: founders } : joined) })
+      await Promise.all(mesh.ids.map((id) => mesh.startNode(id, optionsOf(id))))
+      await mesh.ready()
+      // Without a founder, only the vote of the joined member makes a majority.
+      await mesh.stopNode('n2')
+      const client = await mesh.client('n3', { token: TOKEN, logger: false })
+      expect(await take(client, 'late')).toEqual(['after the backup'])
+    })
+  }
 
   test('are in its backup, which needs no object of the bucket', async () => {
     const mesh = await prepare(1)
@@ -159,7 +183,7 @@ async function startSurroundings({ folder, objects }: Opened) {
 
 async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
   const { report, late, objects, isRestored } = opened
-  const { protocols, version6, version7, version9 } = report
+  const { protocols, version6, version7, version9, version10 } = report
   const provider = await IdentityProvider.start()
   const surroundings = version6 && (await startSurroundings(opened))
   const ports = () => mesh.node('n1').adapterPorts
@@ -180,6 +204,10 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     if (version6) expect(await readVersion6State(clustersOf(client), version6.issued)).toMatchObject(version6.state)
     if (version7) expect(await readVersion7State(ports())).toEqual(version7)
     if (version9) expect(await readVersion9State(client, ports())).toEqual(version9)
+    if (version10) {
+      expect(await readVersion10State(client)).toEqual(version10.state)
+      await expectOutageCounted(client, ports(), isRestored)
+    }
     return client
   }
   await (await start(mesh.ids.filter((id) => id !== opened.gone))).close()
@@ -219,6 +247,11 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
     const ann = await mesh.clientOf(undefined, { token: provider.token(), logger: false })
     await expectVersion9Continues(ann, ports(), late.length > 0)
   }
+  if (version10) {
+    const customers = (sub: string) =>
+      mesh.clientOf(undefined, { token: provider.token({ ...CUSTOMER, sub }), logger: false })
+    await expectVersion10Continues(client, ports(), customers, version10.jobId)
+  }
   if (version6 && surroundings) {
     const clerk = await mesh.clientOf(undefined, { ...CLERK, logger: false })
     const { store } = surroundings
@@ -235,13 +268,13 @@ async function check(mesh: LoopbackMesh, opened: Opened): Promise<void> {
 }
 
 /** Checks the state without changing it. */
-async function expectState(client: Client, { definitions, messages }: Report): Promise<void> {
+async function expectState(client: Client, { definitions, messages, version10 }: Report): Promise<void> {
   // The auto-delete queue goes when the session of its former consumer ends.
   const lasting = <T extends { queue: string }>(queues: readonly T[] = []) =>
     queues.filter(({ queue }) => queue !== 'temporary')
   const found = await client.admin.exportDefinitions()
-  // Machine version 10 keeps dead letters, and restricts existing policies to what AMQP has created.
-  const hasSafeDefaults = (await client.admin.cluster()).machine.version >= 10
+  // The upgrade to machine version 10 keeps dead letters, and restricts existing policies to what AMQP has created.
+  const hasSafeDefaults = version10 === undefined
   expect({ ...found, queues: lasting(found.queues) }).toMatchObject({
     ...definitions,
     queues: lasting(definitions.queues).map((each) =>

@@ -13,6 +13,7 @@ process.env.KAFKAJS_NO_PARTITIONER_WARNING = '1'
 
 export const TOKEN = 'the-token-of-the-operators'
 export const ACCESS_KEY_SECRET = 'the-secret-from-which-access-keys-derive'
+export const SECRET = 'the-secret-of-the-members-of-the-cluster'
 export const ADAPTERS = ['amqp', 'kafka', 'sqs', 'redis'] as const
 
 export type AdapterPorts = Partial<Record<(typeof ADAPTERS)[number], number>>

@@ -9,10 +9,12 @@ import { gzipSync } from 'node:zlib'
 import { keyspaceCommands } from '../../node/redis-keyspace/table.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { withRandomProducers } from '../machine/kafka/producers/mixed-log.ts'
+import { Coverage } from '../machine/random/coverage.ts'
+import { directedAt } from '../machine/random/directed.ts'
 import { randomFlows } from '../machine/random/flows.ts'
 import { type LogEntry, randomLog, randomOf } from '../machine/random/log.ts'
 import { withRandomPipelines } from '../machine/redis/mixed-log.ts'
-import { applyToBoth } from '../machine/support/beside-model.ts'
+import { applyToBoth, applyWithFewComparisons } from '../machine/support/beside-model.ts'
 import { fc } from '../support/property.ts'
 import { combinedLog } from './combined-log.ts'
 import { type MachineRecord, machineOf, replay } from './machine-record.ts'
@@ -24,6 +26,9 @@ const PRODUCER_LOGS = 12
 const FLOW_LOGS = 8
 const COMBINED_LOGS = 20
 const RESIDENT_LOGS = 24
+const DIRECTED_LOGS_MAX = 200
+/** The cases of coverage.ts that the record must reach, and that a few random logs would miss. */
+const RARE_CASES = /per identity|schedule|delayed exchange|claimed|clocksRead/i
 const FROM_THE_START = { index: 1, version: MACHINE_VERSION }
 
 const [target] = process.argv.slice(2)
@@ -44,11 +49,29 @@ const records = [
     recordOf(withRandomPipelines(log, randomFlows(randomOf(log))).entries, FROM_THE_START),
   ),
   ...Array.from({ length: RESIDENT_LOGS }, (_, i) => recordOf(randomResidentLog(i), FROM_THE_START)),
+  ...(await logsWithRareCases()).map((log) => recordOf(log, FROM_THE_START)),
   // Their states are large, and the other logs have checkpoints with the same tables.
   ...logsAtLimits().map((log) => ({ ...recordOf(log, FROM_THE_START), checkpoint: undefined })),
 ]
 writeFileSync(path.join(target, 'machine.json.gz'), gzipSync(JSON.stringify(records), { level: 9 }))
 writeFileSync(path.join(target, 'keyspace-commands.txt'), `${[...keyspaceCommands.keys()].sort().join('\n')}\n`)
+
+async function logsWithRareCases(): Promise<(readonly Uint8Array[])[]> {
+  const coverage = new Coverage()
+  const missing = () => [...coverage.missing].filter((text) => RARE_CASES.test(text) && !text.includes('checkpoint'))
+  const logs = []
+  for (const log of await fc.sample(fc.noBias(randomLog), { numRuns: DIRECTED_LOGS_MAX, seed: 46 })) {
+    const wanted = missing()
+    if (wanted.length === 0) return logs
+    const directed = directedAt(wanted, { log, upgrades: [] }).log
+    const applied = applyWithFewComparisons(directed, (_, model) => coverage.seeState(model), [
+      { at: 1, version: MACHINE_VERSION },
+    ])
+    coverage.seeLog(applied)
+    if (missing().length < wanted.length) logs.push(applied.entries)
+  }
+  throw new Error(`no log has reached: ${missing().join(', ')}`)
+}
 
 function recordRandom(log: readonly LogEntry[], raisedAt: number): MachineRecord {
   let raise: MachineRecord['raise']

@@ -3,6 +3,7 @@
  * state. The release script runs it in a checkout of the release. The result is the folder `features`, which
  * features.test.ts opens. Its `remote` is the only node of a second cluster, at the other end of the links.
  *
+ * The third node has joined the two founders, and all have been down together once.
  * The checkpoints have an exchange and an idle queue that expires. Release 0.2.0 cannot read such a checkpoint itself.
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,16 +13,21 @@ import { setTimeout } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import amqp from 'amqplib'
 import { MemoryObjectStore } from '../../jepsen-lite/cluster/object-store.ts'
+import { eventually } from '../support/eventually.ts'
+import { IdentityProvider } from '../support/identity-provider.ts'
 import { saveObjects } from './objects.ts'
-import { ACCESS_KEY_SECRET, patientAdapterOptions, TOKEN } from './protocol-clients.ts'
+import { ACCESS_KEY_SECRET, patientAdapterOptions, SECRET, TOKEN } from './protocol-clients.ts'
 import { readProtocolState, writeProtocolState } from './protocol-state.ts'
 import { readVersion6State, writeVersion6State } from './version-6-state.ts'
 import { readVersion7State, runScripts, writeVersion7State } from './version-7-state.ts'
 import { readVersion9State, writeLateVersion9State, writeVersion9State } from './version-9-state.ts'
+import { CUSTOMER, readVersion10State, writeLateVersion10State, writeVersion10State } from './version-10-state.ts'
 import { connect, end, pack, ready, runLink, startNode, target } from './writing.js'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
+/** TTLs count the time in which a record lies unused. The longest one that is allowed is ten years. */
+const LONG_TTL_MS = 3_600 * DAY_MS
 const PORTS = { amqp: 7390, kafka: 7391, sqs: 7392, redis: 7393 }
 /** A marker in the bodies of messages that compaction must remove. */
 const NEIGHBOUR = 'a settled neighbour'
@@ -35,18 +41,31 @@ const store = await MemoryObjectStore.start()
 const remoteCluster = { n1: 'ws://127.0.0.1:7396' }
 mkdirSync(path.join(scratch, 'remote'))
 const remoteNode = startNode(path.join(scratch, 'remote'), 'n1', remoteCluster)
-const nodes = ids.map((id) =>
+const provider = await IdentityProvider.listen()
+const founders = { n1: cluster.n1, n2: cluster.n2 }
+const startMember = (id) =>
   startNode(scratch, id, cluster, {
+    ...(id in founders
+      ? { cluster: founders }
+      : { cluster: undefined, join: [cluster.n1], advertise: cluster[id], voter: true }),
+    secret: SECRET,
+    issuers: provider.issuers,
     tokens: [TOKEN],
     trailingLogBytesMax: 1024 * 1024,
     accessKeySecret: ACCESS_KEY_SECRET,
     bucket: store.nodeOption(scratch),
     ...(id === 'n1' && patientAdapterOptions(PORTS)),
-  }),
-)
+  })
+let nodes = ids.map(startMember)
 try {
   await Promise.all([cluster, remoteCluster].map(ready))
   const client = await connect({ servers: Object.values(cluster), token: TOKEN, logger: false })
+  const customers = (sub) =>
+    connect({ servers: cluster.n1, token: provider.token({ ...CUSTOMER, sub }), logger: false })
+  const hasThreeVoters = async () =>
+    (await client.admin.cluster()).members.filter(({ role }) => role === 'voter').length === 3
+  await eventually(hasThreeVoters, { withinMs: 120_000, pollMs: 200 })
+  await outlastOutage(client)
   await cutEntries(client)
   await declareOverAmqp()
   await fill(client)
@@ -56,6 +75,7 @@ try {
   const issuedInVersion6 = await writeVersion6State(clusters, store)
   await writeVersion7State(client, PORTS)
   await writeVersion9State(client, PORTS)
+  const jobId = await writeVersion10State(client, PORTS, customers)
   await leaveWorkUnderWay(client)
   rmSync(folder, { recursive: true, force: true })
   const told = {
@@ -68,6 +88,7 @@ try {
     },
     version7: await readVersion7State(PORTS),
     version9: await readVersion9State(client, PORTS),
+    version10: { jobId, state: await readVersion10State(client) },
   }
   const referringBackup = await backupAt(cluster.n1, { refer: true })
   // A backup makes a checkpoint on its node.
@@ -75,6 +96,7 @@ try {
   for (const url of Object.values(cluster)) backup = await backupAt(url)
   await runScripts(PORTS)
   await writeLateVersion9State(client, PORTS)
+  await writeLateVersion10State(client, PORTS)
   await client.queue('late').send('after the backup')
   await Promise.all([...nodes, remoteNode].map((node) => end(node, 'SIGKILL')))
   for (const each of [client, remote]) void each.close()
@@ -86,8 +108,20 @@ try {
   writeFileSync(path.join(folder, 'told.json'), `${JSON.stringify(told, undefined, 2)}\n`)
 } finally {
   for (const node of [...nodes, remoteNode]) node.kill('SIGKILL')
-  await store.close()
+  await Promise.all([store.close(), provider.close()])
   rmSync(scratch, { recursive: true, force: true })
+}
+
+/** Afterwards the state has a downtime, which all later TTLs are stored against. */
+async function outlastOutage(client) {
+  const brief = client.queue('brief')
+  await brief.declare()
+  await brief.send('expires in the outage', { ttlMs: 5_000 })
+  await Promise.all(nodes.map((node) => end(node, 'SIGKILL')))
+  await setTimeout(5_000)
+  nodes = ids.map(startMember)
+  await ready(cluster)
+  await eventually(async () => (await brief.stats({ consistent: true })).ready === 0)
 }
 
 /** One message waits, and the others of its entry are settled. More traffic makes the nodes compact their logs. */
@@ -145,8 +179,8 @@ async function fill(client) {
   for (const priority of [1, 9, 5]) await ranked.send(`priority ${priority}`, { priority })
   const keyed = await declare('keyed', { perKey: { concurrency: 1, rate: { count: 100, perMs: 1_000 } } })
   for (const body of ['a1', 'a2', 'b1']) await keyed.send(body, { key: body[0] })
-  const timed = await declare('timed', { ttlMs: 30 * DAY_MS })
-  await timed.send('lives for a week', { ttlMs: 7 * DAY_MS, headers: { at: new Date(0) }, correlationId: 'c' })
+  const timed = await declare('timed', { ttlMs: LONG_TTL_MS })
+  await timed.send('lives for years', { headers: { at: new Date(0) }, correlationId: 'c' })
   await timed.send('comes in a day', { delayMs: DAY_MS })
   const scheduled = await declare('scheduled')
   await scheduled.send('comes at its time', { deliverAt: Date.now() + 300 * DAY_MS })

@@ -19,8 +19,8 @@ const small = { segmentBytes: 2 * 1024 * 1024, checkpointBytes: 4096, diskReserv
 
 export function startNode(scratch, id, cluster, options = {}) {
   const config = path.join(scratch, `${id}.json`)
-  const own = { id, listen: new URL(cluster[id]).host, dataDir: path.join(scratch, id), cluster }
-  writeFileSync(config, JSON.stringify({ ...small, ...options, ...own }))
+  const own = { id, listen: new URL(cluster[id]).host, dataDir: path.join(scratch, id) }
+  writeFileSync(config, JSON.stringify({ ...small, cluster, ...options, ...own }))
   const main = path.join(root, 'dist/node/cli/main.js')
   return spawn(process.execPath, [main, 'start', '--config', config], { stdio: 'inherit' })
 }
