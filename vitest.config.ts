@@ -1,9 +1,13 @@
+import path from 'node:path'
 import process from 'node:process'
 import { defineConfig } from 'vitest/config'
 import { LongestFirst } from './test/support/longest-first.ts'
 import { SlowestFiles } from './test/support/slowest-files.ts'
 import { fewerCollections, workerFlags } from './test/support/v8-flags.ts'
 import { isInMemory, type Project, projectOf, testFiles, tierOf } from './test/tiers.ts'
+
+/** The workers and the programs that they start strip and compile each source file only once. */
+process.env.NODE_COMPILE_CACHE ??= path.join(import.meta.dirname, 'node_modules/.cache/compiled')
 
 /** Set by scripts/check.js, which reads the counts of passed, failed and skipped tests from the report. */
 const report = process.env.MESHMQ_TEST_REPORT
@@ -18,7 +22,7 @@ const projects: Record<Project, object> = {
   processes: shared,
   isolated: {},
   // `vi.mock` needs the module runner. The empty `experimental` replaces the one below, which turns the runner off.
-  mocking: { experimental: {}, fsModuleCache: true, setupFiles: ['scripts/lua/generate.js', 'test/support/setup.ts'] },
+  mocking: { experimental: {}, fsModuleCache: true, setupFiles: ['test/support/setup.ts'] },
 }
 
 const common = {
@@ -31,7 +35,7 @@ const common = {
   // Node loads the tests and the sources itself. Vitest's module runner would turn each use of an import into the call
   // of a getter, and would fetch each module from the main process.
   experimental: { viteModuleRunner: false, nodeLoader: false },
-  setupFiles: ['test/support/setup-hooks.js', 'test/support/setup.ts'],
+  setupFiles: ['test/support/setup-hooks.ts', 'test/support/setup.ts'],
 }
 
 /** `--mode TIER` selects the files of a tier. Without it, the mode is `test`, and vitest finds all files. */
@@ -44,7 +48,7 @@ export default defineConfig(({ mode }) => ({
     projects: Object.entries(projects).map(([name, options]) => {
       const include = testFiles.filter((file) => projectOf(file) === name && (mode === 'test' || tierOf(file) === mode))
       // The setup bundles the command line.
-      const globalSetup = include.every(isInMemory) ? [] : ['test/support/global-setup.js']
+      const globalSetup = include.every(isInMemory) ? [] : ['test/cli/global-setup.ts']
       return { test: { ...common, ...options, name, include, globalSetup } }
     }),
   },

@@ -1,6 +1,5 @@
 /** Does a run on a real cluster, with clients in real processes, and writes the results to the run's folder. */
 import { mkdirSync } from 'node:fs'
-import process from 'node:process'
 import { Cluster } from './cluster/cluster.ts'
 import type { RunOptions } from './options.ts'
 import { ownModule } from './own-files.ts'
@@ -19,7 +18,6 @@ export async function runReal(
     stopped,
     startCluster: (needs) => Cluster.start(needs),
     workloadModule: ownModule('workloads/index'),
-    execArgv: process.execArgv,
   })
   await writeResults(result, folder)
   return result

@@ -7,7 +7,7 @@ import process from 'node:process'
 import { expect, root, succeed } from './run.js'
 
 /** The packages that the manual's programs import, besides meshmq. */
-const PACKAGES = ['zod', 'tsx', '@opentelemetry', '@types']
+const PACKAGES = ['zod', '@opentelemetry', '@types']
 const WAIT_SECONDS_MAX = 60
 
 /** Returns the code blocks of a page, each with the `heading` above it, its `language` and its `text`. */
@@ -31,14 +31,21 @@ export function makeProject() {
   symlinkSync(root, path.join(modules, 'meshmq'))
   for (const name of PACKAGES) symlinkSync(path.join(root, 'node_modules', name), path.join(modules, name))
   symlinkSync('../meshmq/dist/bin/meshmq.js', path.join(modules, '.bin/meshmq'))
-  symlinkSync('../tsx/dist/cli.mjs', path.join(modules, '.bin/tsx'))
   return project
 }
 
 /** Type-checks all TypeScript files of the project in one run of the compiler, and writes their JavaScript to out/. */
 export async function compile(project) {
-  const checks = { strict: true, skipLibCheck: true, types: ['node'] }
-  const output = { module: 'nodenext', target: 'es2023', rootDir: '.', outDir: 'out' }
+  // These two options reject what Node.js cannot run by itself.
+  const forNode = { verbatimModuleSyntax: true, erasableSyntaxOnly: true }
+  const checks = { strict: true, skipLibCheck: true, types: ['node'], ...forNode }
+  const output = {
+    module: 'nodenext',
+    target: 'es2023',
+    rootDir: '.',
+    outDir: 'out',
+    rewriteRelativeImportExtensions: true,
+  }
   const config = { compilerOptions: { ...checks, ...output }, include: ['*.ts'] }
   writeFileSync(path.join(project, 'tsconfig.json'), JSON.stringify(config))
   await succeed(process.execPath, [path.join(root, 'node_modules/typescript-native/bin/tsc')], { cwd: project })

@@ -43,7 +43,7 @@ const entryPoints = packageEntryPoints()
 /**
  * Files that nothing imports, but that are started by name: by the scripts of package.json, by .ci/run, by a person
  * (the examples), by the release script, by the packaging check, by the tests with processes, by the worker
- * pools of the simulators and of jepsen-lite, by the benchmarks, or by Node as module hooks.
+ * pools of the simulators and of jepsen-lite, or by the benchmarks.
  */
 const startedElsewhere =
   /^(bench\/(embedding\/service|guard\/worker|node-memory\/node)\.ts$|examples\/|test\/cli\/command-runner\.js$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/(sim|system|system\/protocols|system\/operator)\/worker\.ts$|test\/jepsen\/workers\/fake-workloads\.ts$)/

@@ -41,8 +41,6 @@ export interface RunHooks {
   readonly startCluster: (needs: ClusterNeeds) => Promise<RunCluster>
   /** The file from which workers load the workload (its `workloads`). */
   readonly workloadModule: string
-  /** Options of Node.js for the workers. */
-  readonly execArgv: readonly string[]
 }
 
 /** Clients' operations time out early, so that an outage shows as many failed operations, not as one. */
@@ -173,11 +171,10 @@ class Run {
     } finally {
       await client.close()
     }
-    const { workloadModule, execArgv } = this.#hooks
+    const { workloadModule } = this.#hooks
     const module = settings.application ? ownModule('application/probe') : workloadModule
     const clients: WorkerOptions = {
       begin: { type: 'begin', module, workload: workload.name, connectOptions, adapterUrls, concurrency },
-      execArgv,
       emitted: (name, f, value, at) => this.#recorder.emit(name, f, value, at - Number(this.#beganNs)),
     }
     if (settings.embedded) return new HostPool(cluster, clients)

@@ -10,8 +10,6 @@ import type { FromWorker, ToWorker } from './protocol.ts'
 
 export interface WorkerOptions {
   readonly begin: Extract<ToWorker, { type: 'begin' }>
-  /** Node's own options for the child. For TypeScript sources they include the loader. */
-  readonly execArgv: readonly string[]
   /** `at` is when the worker reported the event, in nanoseconds of `process.hrtime`. All processes share this clock. */
   readonly emitted: (name: string, f: string, value: Json, at: number) => void
 }
@@ -44,12 +42,7 @@ export class WorkerProcess {
   /** Starts a worker, unless `host` is a running process that serves clients. */
   constructor(options: WorkerOptions, host?: ChildProcess) {
     this.#options = options
-    this.#child =
-      host ??
-      fork(ownModule('workers/worker'), {
-        execArgv: [...options.execArgv],
-        stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-      })
+    this.#child = host ?? fork(ownModule('workers/worker'), { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
     this.#child.on('message', (message) => this.#onMessage(message as FromWorker))
     // The worker's last messages may arrive after its exit event, so also wait for its IPC channel to close.
     const silent = this.#child.connected && new Promise((resolve) => this.#child.once('disconnect', resolve))

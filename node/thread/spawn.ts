@@ -39,13 +39,10 @@ export function spawnThread(data: ThreadData, heapBudgetBytes: unknown): Worker 
  */
 function entryCode(): string {
   const here = import.meta.url ?? __filename
-  const load = (name: string) => {
-    const file = path.join(packageFolder(here), name)
-    if (existsSync(file)) return `import(${JSON.stringify(pathToFileURL(file).href)})`
-    throw missing(file)
-  }
-  if (!here.endsWith('/node/thread/spawn.ts')) return load('dist/lib/thread.js')
-  return `${load('scripts/register-typescript.js')}.then(() => ${load('node/thread/worker.ts')})`
+  const name = here.endsWith('/node/thread/spawn.ts') ? 'node/thread/worker.ts' : 'dist/lib/thread.js'
+  const file = path.join(packageFolder(here), name)
+  if (!existsSync(file)) throw missing(file)
+  return `import(${JSON.stringify(pathToFileURL(file).href)})`
 }
 
 function packageFolder(here: string): string {

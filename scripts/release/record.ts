@@ -19,7 +19,7 @@ export function record(checkout: string, target: string): void {
     if (entry.isFile()) cpSync(path.join(WRITERS, entry.name), path.join(checkout, 'test/releases', entry.name))
   for (const [writer, subject] of Object.entries(SUBJECTS)) {
     console.log(`Recording ${subject}`)
-    run(checkout, process.execPath, '--import', './scripts/register-typescript.js', `test/releases/${writer}`, target)
+    run(checkout, process.execPath, `test/releases/${writer}`, target)
   }
   packDeclarations(checkout, path.join(target, 'declarations.tar.gz'))
   packModules(checkout, path.join(target, 'package.tgz'))

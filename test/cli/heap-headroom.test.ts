@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { growthPercent, hasMemoryToSpare, isTestedNode } from '../../node/cli/process/heap-headroom.ts'
-import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const source = new URL('../../node/cli/process/heap-headroom.ts', import.meta.url).href
 
@@ -25,7 +24,7 @@ it.each([
     const before = cachedDataVersionTag()
     keepHeapHeadroom()
     console.log(cachedDataVersionTag() !== before)`
-  const args = [...flags, ...typeScriptFlags, '--input-type=module', '--eval', program]
+  const args = [...flags, '--input-type=module', '--eval', program]
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe(`${isSet}\n`)
 })
 
@@ -51,7 +50,7 @@ it.each([
     console.log(cachedDataVersionTag() !== before)
     globalThis.large = new ArrayBuffer(2 ** 30)
     while (cachedDataVersionTag() !== before) await setTimeout(50)`
-    const args = ['--max-old-space-size=2048', ...flags, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const args = ['--max-old-space-size=2048', ...flags, '--input-type=module', '--eval', program]
     const output = await promisify(execFile)(process.execPath, args, { timeout: 120_000 })
     expect(output).toEqual({ stdout: `${isSet}\n`, stderr: '' })
   },
@@ -69,7 +68,7 @@ it.runIf(isTestedNode())('With memory to spare, buffers may grow by as much as t
       kept[i % 100] = new ArrayBuffer(2 ** 20)
       await setImmediate()
     }`
-  const args = ['--max-old-space-size=4096', '--trace-gc', ...typeScriptFlags, '--input-type=module', '--eval', program]
+  const args = ['--max-old-space-size=4096', '--trace-gc', '--input-type=module', '--eval', program]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   // The process collects about 5 times. With V8's own factor for buffers it collects about 25 times.
   expect(stdout.match(/Mark-Compact/g)!.length).toBeLessThan(15)
@@ -101,7 +100,7 @@ it.each(isTestedNode() ? youngGenerations : [])(
     // A semi-space has 16 or 32 MiB. Single readings are higher, so this takes the median.
     console.log(sizes.toSorted((a, b) => a - b)[sizes.length / 2] < 24 * 2 ** 20)`
     const heapFlags = [...flags, '--heap-growing-percent=300', '--no-allocation-site-pretenuring']
-    const args = [...heapFlags, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const args = [...heapFlags, '--input-type=module', '--eval', program]
     const env = { ...process.env, NO_COLOR: '1' }
     expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isLimited}\n`)
   },
@@ -122,7 +121,7 @@ it.each([
     eval('%PrepareFunctionForOptimization(make); make(0); %OptimizeFunctionOnNextCall(make)')
     console.log(eval('%InYoungGeneration(make(0))'))`
     const v8 = ['--allow-natives-syntax', '--min-semi-space-size=1', '--max-semi-space-size=1']
-    const args = [...flags, ...v8, ...typeScriptFlags, '--input-type=module', '--eval', program]
+    const args = [...flags, ...v8, '--input-type=module', '--eval', program]
     const env = { ...process.env, NO_COLOR: '1' }
     expect((await promisify(execFile)(process.execPath, args, { env })).stdout).toBe(`${isYoung}\n`)
   },

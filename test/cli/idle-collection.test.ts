@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { IdleCollections } from '../../node/cli/process/idle-collection.ts'
-import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const source = new URL('../../node/memory/process-heap.ts', import.meta.url).href
 const MIB = 1024 * 1024
@@ -40,6 +39,6 @@ it('The collector frees buffers, and the program gets no global for it', async (
     await new Promise(setImmediate)
     loadCollector()()
     console.log(buffer.deref(), typeof gc)`
-  const args = [...typeScriptFlags, '--input-type=module', '--eval', program]
+  const args = ['--input-type=module', '--eval', program]
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('undefined undefined\n')
 })

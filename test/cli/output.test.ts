@@ -8,7 +8,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { isReady } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
-import { typeScriptFlags } from '../support/typescript-flags.ts'
 import { program } from './run-cli.ts'
 
 const sourceOf = (file: string) => fileURLToPath(new URL(`../../node/${file}`, import.meta.url))
@@ -81,7 +80,7 @@ it('a reader that does not read blocks nothing, and gets the last lines if it re
     process.stderr.write('all logged')
     logger.error('the last line')
     process.exit(3)`
-  const { child, stderr } = run([...typeScriptFlags, '--input-type=module', '-e', script], 'pipe')
+  const { child, stderr } = run(['--input-type=module', '-e', script], 'pipe')
   await eventually(() => stderr() === 'all logged', { withinMs: 30_000, what: 'the process has logged everything' })
   let text = ''
   child.stdout!.setEncoding('utf8').on('data', (more: string) => {

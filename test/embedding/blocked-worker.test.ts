@@ -29,7 +29,7 @@ async function blockedWorker(name: string, settings: object) {
       writeSync(1, body + '\\n')
       while (body === 'first' && !existsSync(${JSON.stringify(flag)})) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
     }, { prefetch: 2 })`
-  const flags = ['--import', urlOf('scripts/register-typescript.js'), '--input-type=module', '-e', program]
+  const flags = ['--input-type=module', '-e', program]
   const child = spawn(process.execPath, flags, { stdio: ['ignore', 'pipe', 'inherit'] })
   onTestFinished(() => void child.kill('SIGKILL'))
   const handled: string[] = []

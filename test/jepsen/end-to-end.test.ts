@@ -21,10 +21,9 @@ afterAll(() => rmSync(results, { recursive: true, force: true }))
 /** `meshmq chaos` from the sources. The bundle has no fault-injection suite, but runs the nodes. */
 function start(name: string, ...args: string[]) {
   const place = path.join(results, name)
-  const environment = { NODE_OPTIONS: '--import tsx' }
   const main = path.join(root, 'node/cli/main.ts')
   const bin = args.includes('--embedded') ? [] : ['--bin', program]
-  const run = new CliProcess(['chaos', '--results', place, ...bin, ...args], environment, main)
+  const run = new CliProcess(['chaos', '--results', place, ...bin, ...args], {}, main)
   return { run, place }
 }
 

@@ -14,7 +14,7 @@ import { startPostgres } from './postgres.ts'
 const EXAMPLE = path.join(import.meta.dirname, '../../examples/outbox')
 
 function startRelay(env: Record<string, string>) {
-  const args = ['--import', 'tsx', path.join(EXAMPLE, 'relay.ts')]
+  const args = [path.join(EXAMPLE, 'relay.ts')]
   const child = spawn(process.execPath, args, { env: { ...process.env, ...env }, stdio: 'inherit' })
   const exited = once(child, 'exit')
   return closeAfterTest({

@@ -20,7 +20,7 @@ const program = `
   console.log(JSON.stringify({ hasSize: heap.usedBytes() > 0, collections }))`
 
 it('is measured and collected by the remaining functions', async () => {
-  const args = ['--import', './scripts/register-typescript.js', '--input-type=module', '--eval', program]
+  const args = ['--input-type=module', '--eval', program]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   expect(JSON.parse(stdout)).toEqual({ hasSize: true, collections: 2 })
 })

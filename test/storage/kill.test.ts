@@ -8,7 +8,6 @@ import { nodeFiles } from '../../node/storage/files/node-files.ts'
 import { Checkpoints } from '../../node/storage/store/checkpoints.ts'
 import { LevelStore } from '../../node/storage/store/level-store.ts'
 import { Wal } from '../../node/storage/wal.ts'
-import { typeScriptFlags } from '../support/typescript-flags.ts'
 import { checkpointUntilKilled, writtenChunk, writtenChunks } from './support/killed-checkpointer.ts'
 import { appendUntilKilled, segmentBytes, writtenData } from './support/killed-writer.ts'
 import { group, identity, readWhole } from './support/world.ts'
@@ -23,7 +22,7 @@ function writerIn(file: string, run: (directory: string) => Promise<void>): stri
 
 /** Runs the writer until it has printed `lines` indexes, kills it, and returns the highest one. */
 async function writeAndKill(script: string, directory: string, lines: number): Promise<number> {
-  const child = spawn(process.execPath, [...typeScriptFlags, '--eval', script, directory], {
+  const child = spawn(process.execPath, ['--eval', script, directory], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   let output = ''

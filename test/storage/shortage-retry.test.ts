@@ -114,7 +114,7 @@ test('log and store lose nothing while the process has no descriptor left', asyn
   try {
     const file = new URL('./support/starved-storage.ts', import.meta.url).href
     const script = `import('${file}').then((module) => module.${writeStarved.name}(process.argv[1]))`
-    const command = 'ulimit -n 80; exec "$0" --import tsx --eval "$1" "$2"'
+    const command = 'ulimit -n 80; exec "$0" --eval "$1" "$2"'
     const child = spawn('sh', ['-c', command, process.execPath, script, folder], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })

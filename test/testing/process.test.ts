@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { typeScriptFlags } from '../support/typescript-flags.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 
@@ -14,7 +13,7 @@ const fake = `
 
 /** Runs a program in a process of its own, which must end by itself. Returns its output. */
 async function run(program: string): Promise<string> {
-  const flags = [...typeScriptFlags, '--input-type=module', '--eval', program]
+  const flags = ['--input-type=module', '--eval', program]
   const { stdout } = await promisify(execFile)(process.execPath, flags, { cwd: root, timeout: 25_000 })
   return stdout
 }

@@ -2,7 +2,6 @@ import path from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { closeClients } from '../../../jepsen-lite/run/closing.ts'
 import { type OpenProcess, WorkerPool } from '../../../jepsen-lite/workers/pool.ts'
-import { typeScriptFlags } from '../../support/typescript-flags.ts'
 
 const module = path.join(import.meta.dirname, '../workers/fake-workloads.ts')
 /** Time limit for calls that end: one message to the worker and one back. */
@@ -16,7 +15,6 @@ beforeEach(async () => {
   pool = await WorkerPool.start({
     workers: 1,
     begin: { type: 'begin', module, workload: 'fake', connectOptions: { servers: [] }, concurrency: 1 },
-    execArgv: typeScriptFlags,
     emitted: () => {},
   })
   open = await pool.open(0, 0)

@@ -21,7 +21,6 @@ async function start(workers = 2, workload = 'fake'): Promise<WorkerPool> {
   pool = await WorkerPool.start({
     workers,
     begin: { type: 'begin', module, workload, connectOptions: { servers: ['a', 'b', 'c'] }, concurrency: 4 },
-    execArgv: ['--import', 'tsx'],
     emitted: (name, f, value, at) => {
       emitted.push([name, f, value])
       stamps.push(at)

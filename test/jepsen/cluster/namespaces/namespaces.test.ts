@@ -186,7 +186,7 @@ function whatTheyDo(): void {
     const program = `
       process.on('disconnect', () => process.exit())
       import('${source}').then(({ Topology }) => Topology.create(['n1'])).then((topology) => process.send([...topology.namespaces.values()]))`
-    const run = spawn(process.execPath, ['--import', 'tsx', '-e', program], {
+    const run = spawn(process.execPath, ['-e', program], {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })
     const isOver = once(run, 'exit')
