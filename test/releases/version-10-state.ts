@@ -48,7 +48,6 @@ export async function writeVersion10State(client: Client, ports: AdapterPorts, c
   await client.pauseSchedule('paused')
   await client.admin.setUser('former', { tokens: { main: 'the-token-of-a-former-user' }, rights: { publish: ['#'] } })
   await client.admin.importDefinitions({
-    version: 1,
     schedules: [{ schedule: 'orphaned', ...YEARLY, topic: 'year.began', owner: 'former' }],
   })
   await client.admin.removeUser('former')
