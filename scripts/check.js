@@ -1,10 +1,10 @@
 /**
- * Runs the stages of check-stages.js: `node scripts/check.js [--full] [--list] [STAGE or PART…]`. Without `--full` this
- * is CI. With it, there are more stages, and random tests do all their runs.
+ * Runs the stages of check-stages.js: `node scripts/check.js [--full] [--list] [STAGE…]`. Without `--full` this is CI.
+ * The full check has more stages, and leaves out those that have passed on this commit, unless they are named.
  *
- * A stage that exceeds its budget is reported, and does not fail: only one that hangs is killed. Every stage runs even if
- * an earlier one failed, unless that one is required. The last line is `N passed, N failed`: the tests that vitest
- * counted, plus one for each stage. A skipped test does not count as passed.
+ * Slowness is no failure: only a stage that hangs is killed. Every stage runs even if an earlier one failed, unless that
+ * one is in the lane `first`. The last line is `N passed, N failed`: the tests that vitest counted, plus one for each
+ * stage. A skipped test does not count as passed.
  *
  * The script uses only Node, since it installs everything else.
  */
@@ -13,30 +13,39 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
+import { commit, isAtCommit, keep, keptResults } from './check-results.js'
 import { buildStage, README_FAULTS, README_LINE, stagesOf } from './check-stages.js'
 
-/** The time that `npm run check` should take at most on two cores, in seconds. */
-const BUDGET_SECONDS = 15 * 60
-/** A stage hangs if it takes this multiple of its budget, and at least `HANG_SECONDS_MIN`. */
-const HANG_FACTOR = 10
-const HANG_SECONDS_MIN = 10 * 60
-/** The same limit for a stage without a budget. */
-const HANG_SECONDS_UNBUDGETED = 60 * 60
+/** A stage that takes this long hangs. One in the background gets only idle CPU time, so it may last as long as all. */
+const HANG_SECONDS = 60 * 60
+const HANG_SECONDS_IN_BACKGROUND = 3 * HANG_SECONDS
 /** The nice values of the lanes that run at low priority. */
 const NICE_BY_LANE = { filling: 10, background: 19 }
 
 const root = path.resolve(import.meta.dirname, '..')
 const args = process.argv.slice(2)
 const isFull = args.includes('--full')
-const stages = choose(args.filter((arg) => arg !== '--full' && arg !== '--list'))
+const names = args.filter((arg) => arg !== '--full' && arg !== '--list')
+/** Each commit tries other seeds. */
+const allStages = stagesOf(isFull, 1 + (Number.parseInt(commit.slice(0, 7), 16) || 0))
+const unknown = names.filter((name) => !allStages.some((stage) => stage.name === name))
+if (unknown.length > 0) {
+  fail(`there is no stage ${unknown.join(', ')}. The stages are: ${allStages.map(({ name }) => name).join(', ')}`)
+}
 if (args.includes('--list')) {
-  for (const { name, part = '', command } of stages) console.log(`${part.padEnd(20)} ${name.padEnd(25)} ${command}`)
+  for (const { name, command } of allStages) console.log(`${name.padEnd(25)} ${command}`)
   process.exit(0)
 }
 const readme = readFileSync(path.join(root, 'README.md'), 'utf8').split('\n')
 for (const line of [README_LINE, README_FAULTS]) {
   if (!readme.includes(line)) fail(`README.md has no line '${line}', so CI would not run what a newcomer types`)
 }
+
+const earlier = isFull && names.length === 0 ? keptResults() : {}
+const kept = allStages.flatMap(({ name }) => (earlier[name]?.ok ? [{ ...earlier[name], isKept: true }] : []))
+const stages = allStages.filter(({ name }) => (names.length > 0 ? names.includes(name) : !earlier[name]?.ok))
+if (!stages.some(({ name }) => name === 'install')) stages.unshift(buildStage)
+if (isFull && !isAtCommit()) console.log('The checkout has uncommitted changes, so no results are kept.')
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))
 const startedAt = process.hrtime.bigint()
@@ -49,26 +58,15 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   })
 }
 
-/** The required stage that has failed. */
+/** The stage of the lane `first` that has failed. */
 let abortedBy
 const first = await runLane('first')
 const background = runLane('background')
 const computing = await runLane('computing')
 const urgent = await runLanes('urgent', 'filling')
 const processes = await runLanes('processes', 'beside')
-process.exitCode = summarise([...first, ...computing, ...urgent, ...processes, ...(await background)])
+process.exitCode = summarise([...kept, ...first, ...computing, ...urgent, ...processes, ...(await background)])
 rmSync(scratch, { recursive: true, force: true })
-
-/** Selects stages by their names or parts, or all of them. Budgets do not apply to the full check. */
-function choose(names) {
-  const all = stagesOf(isFull).map((stage) => (isFull ? { ...stage, budgetSeconds: undefined } : stage))
-  if (names.length === 0) return all
-  const known = [...all.map(({ name }) => name), ...new Set(all.flatMap(({ part }) => part ?? []))]
-  const unknown = names.filter((name) => !known.includes(name))
-  if (unknown.length > 0) fail(`there is no stage ${unknown.join(', ')}. The stages are: ${known.join(', ')}`)
-  const chosen = all.filter(({ name, part }) => names.includes(name) || names.includes(part))
-  return names.includes('install') ? chosen : [buildStage, ...chosen]
-}
 
 function fail(reason) {
   console.error(reason)
@@ -86,16 +84,16 @@ async function runLane(name) {
   const all = []
   for (const stage of stages.filter(({ lane = 'urgent' }) => lane === name)) {
     const result = abortedBy === undefined ? await run(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 }
-    if (!result.ok && stage.isRequired) abortedBy ??= stage.name
+    if (!result.ok && name === 'first') abortedBy ??= stage.name
     all.push(result)
   }
   return all
 }
 
 /** The output of a stage that runs beside others is printed when the stage ends, so that its lines stay together. */
-async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
-  const secondsMax =
-    budgetSeconds === undefined ? HANG_SECONDS_UNBUDGETED : Math.max(HANG_SECONDS_MIN, HANG_FACTOR * budgetSeconds)
+async function run({ name, command, lane, hasTests, repeatOn }) {
+  const secondsMax = lane === 'background' ? HANG_SECONDS_IN_BACKGROUND : HANG_SECONDS
+  const wasAtCommit = isAtCommit()
   const nice = NICE_BY_LANE[lane]
   const output = nice !== undefined || lane === 'beside' ? [] : undefined
   const report = path.join(scratch, `${name}.json`)
@@ -112,13 +110,14 @@ async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
   if (output !== undefined) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
   const problems = exit.problem === undefined ? [] : [exit.problem]
   const tests = hasTests ? countTests(report, problems) : { passed: 0, failed: 0 }
-  if (seconds > budgetSeconds) console.log(`!!! ${name}: slow, ${seconds.toFixed(0)} s of ${budgetSeconds} s`)
   for (const each of problems) console.log(`!!! ${name}: ${each}`)
   const ok = problems.length === 0
   // A stage counts as one. If failed tests already count for the failure, the stage is not counted again.
   const failed = tests.failed + (ok || tests.failed > 0 ? 0 : 1)
   const passed = tests.passed + (ok ? 1 : 0)
-  return { name, ok, seconds, cpuSeconds: cpuSecondsIn(times), budgetSeconds, passed, failed }
+  const result = { name, ok, seconds, cpuSeconds: cpuSecondsIn(times), passed, failed }
+  if (wasAtCommit) keep(result)
+  return result
 }
 
 /**
@@ -129,7 +128,6 @@ async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
 function shell(command, { secondsMax, output, report, times, nice }) {
   return new Promise((resolve) => {
     const env = { ...process.env, CI: 'true', MESHMQ_TEST_REPORT: report, NO_COLOR: '1', FORCE_COLOR: undefined }
-    if (isFull) env.MESHMQ_RUNS = 'all'
     const stdio = output === undefined ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe']
     const shellCommand = ['bash', '-c', `trap 'times >> "$1"' EXIT; ${command}`, 'bash', times]
     const [program, ...args] = nice === undefined ? shellCommand : ['nice', '-n', `${nice}`, ...shellCommand]
@@ -196,24 +194,19 @@ function countTests(report, problems) {
 function summarise(all) {
   console.log('\n=== summary')
   const format = (seconds) => `${seconds.toFixed(0).padStart(4)} s`
-  const isWhole = !isFull && stages.length === stagesOf(false).length
-  const sum = (field) => all.reduce((count, result) => count + (result[field] ?? 0), 0)
+  const sum = (field, results = all) => results.reduce((count, result) => count + (result[field] ?? 0), 0)
   const total = {
     name: 'all',
     ok: all.every(({ ok }) => ok),
     seconds: secondsSince(startedAt),
-    cpuSeconds: sum('cpuSeconds'),
+    cpuSeconds: sum('cpuSeconds') - sum('cpuSeconds', kept),
   }
-  for (const { name, ok, seconds, cpuSeconds, budgetSeconds } of [
-    ...all,
-    isWhole ? { ...total, budgetSeconds: BUDGET_SECONDS } : total,
-  ]) {
-    const budget = budgetSeconds === undefined ? '' : ` of ${budgetSeconds} s${seconds > budgetSeconds ? ', slow' : ''}`
+  for (const { name, ok, seconds, cpuSeconds, isKept } of [...all, total]) {
     const time =
       seconds === undefined
         ? `not run, since ${abortedBy} failed`
-        : `${format(cpuSeconds)} of CPU in ${format(seconds)}${budget}`
-    console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(20)} ${time}`)
+        : `${format(cpuSeconds)} of CPU in ${format(seconds)}${isKept ? ', in an earlier run' : ''}`
+    console.log(`${ok ? 'ok  ' : 'FAIL'}  ${name.padEnd(25)} ${time}`)
   }
   console.log(`${sum('passed')} passed, ${sum('failed')} failed`)
   return sum('failed') === 0 ? 0 : 1

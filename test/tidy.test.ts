@@ -1,3 +1,5 @@
+// @needs sources
+// @isolated
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'

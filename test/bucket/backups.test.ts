@@ -1,3 +1,4 @@
+// @needs nothing
 /** What the backup of a running cluster says about missing and damaged objects, on whole simulated nodes. */
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @needs nothing
 /** Copied data directories, wrong endpoints and replicas of the bucket, on whole simulated nodes (ADR 53). */
 import { describe, expect, it } from 'vitest'
 import type { MissingObjects } from '../../client/index.ts'

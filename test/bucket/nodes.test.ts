@@ -1,3 +1,4 @@
+// @needs nothing
 /** Uploads, installs, full disks and reads with a bucket, on whole simulated nodes. */
 
 import { expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @needs large-state
 /** Many readers of evicted segments, who together want more than the cache of downloads holds. */
 import { expect, it } from 'vitest'
 import { CACHE_BYTES } from '../../node/bucket/cache.ts'

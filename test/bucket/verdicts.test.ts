@@ -1,3 +1,4 @@
+// @needs nothing
 /** What a cluster knows about damaged objects, through restarts, repairs and copies, on whole simulated nodes. */
 import { expect, it } from 'vitest'
 import { FIRST_PASS_MS } from '../../node/bucket/checks/verifier.ts'

@@ -1,3 +1,4 @@
+// @needs nothing
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { decodeContent } from '../../node/cli/io/body.ts'

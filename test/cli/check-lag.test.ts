@@ -1,3 +1,4 @@
+// @isolated
 /** Tests the age of messages that were stamped while the wall clock was ahead, which `check lag` and the metrics report. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { LoopbackMesh } from '../integration/mesh.ts'

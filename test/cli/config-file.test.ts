@@ -1,3 +1,4 @@
+// @needs nothing
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'

@@ -1,3 +1,4 @@
+// @isolated
 /** Tests commands that need a newer machine version than the one in force. */
 import { expect, it } from 'vitest'
 import { Client } from '../../client/client.ts'

@@ -1,3 +1,4 @@
+// @needs nothing
 /** Tests when a page repeats its requests, and since when it counts as out of date. */
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { ONCE, Poll, type Polled, pageStaleness } from '../../dashboard/poll.ts'

@@ -42,7 +42,7 @@ it.concurrent.for(seeds(200))('meshmq answers as RabbitMQ does, seed %i', { time
   const scenario = drawScenario(seed)
   const failure = { scenario, ...(await compare(scenario, brokers)) }
   if (failure.mismatch === undefined) return
-  const replay = `Replay: MESHMQ_SEEDS=${seed} npm run test:differential`
+  const replay = `Replay: MESHMQ_SEEDS=${seed} npm run test:with -- rabbitmq`
   // One fault usually fails many seeds, and shrinking is slow.
   if (isShrinking) expect.fail(`${failure.mismatch}\n${replay}`)
   isShrinking = true

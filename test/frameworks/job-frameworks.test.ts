@@ -1,3 +1,4 @@
+// @needs job-frameworks
 /**
  * Runs programs for the job frameworks that CI does not install, against the Redis port of three nodes. A program whose
  * name contains `at-a-limit` gets a cluster of its own, whose queues hold 5 messages.

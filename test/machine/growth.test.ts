@@ -1,3 +1,5 @@
+// @needs large-state
+// @isolated
 /**
  * What a message costs must not grow with things that it has nothing to do with. These tests count the work, since
  * times differ from run to run.

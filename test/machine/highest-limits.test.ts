@@ -1,3 +1,5 @@
+// @needs large-state
+// @isolated
 /**
  * Fills the machine up to the highest value of each limit that operators can set. The next item must be refused, also
  * after a checkpoint was restored, and the estimate of an item's memory must be near the measured value.

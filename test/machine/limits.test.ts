@@ -1,3 +1,4 @@
+// @needs large-state
 import { describe, expect, it } from 'vitest'
 import {
   NODES_MAX,

@@ -1,3 +1,4 @@
+// @needs processes
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { Certificates } from '../../node/net/tls/certificates.ts'

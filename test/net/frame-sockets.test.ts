@@ -1,3 +1,4 @@
+// @needs processes
 /** Tests all kinds of message sockets that a node uses, real and simulated. */
 
 import type { Socket as NetSocket } from 'node:net'

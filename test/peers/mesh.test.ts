@@ -1,3 +1,4 @@
+// @needs processes
 /** Links between nodes where two processes have one id: real sockets on loopback, in this process. */
 
 import { afterEach, describe, expect, it } from 'vitest'

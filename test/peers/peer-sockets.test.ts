@@ -1,3 +1,5 @@
+// @needs processes
+// @isolated
 import dns from 'node:dns'
 import { connect } from 'node:net'
 import { describe, expect, it, vi } from 'vitest'

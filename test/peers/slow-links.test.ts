@@ -1,3 +1,5 @@
+// @needs processes
+// @isolated
 /**
  * Tests that a socket detects a dead connection, and keeps one that is only slow. The test simulates the connections.
  */

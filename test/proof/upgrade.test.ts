@@ -1,3 +1,4 @@
+// @isolated
 /**
  * A rolling upgrade of real processes under load, from the previous release to the present build, and back while the
  * cluster still follows the release's rules. It ends at the newest machine version. Clients of both builds take part.

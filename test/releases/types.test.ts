@@ -1,3 +1,4 @@
+// @isolated
 /**
  * Checks the package's declarations as a user's compiler sees them. declarations.tar.gz holds those of the previous
  * release: the output of `tsc -p tsconfig.build.json --emitDeclarationOnly --removeComments` for that commit.

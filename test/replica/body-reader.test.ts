@@ -1,3 +1,4 @@
+// @isolated
 import { describe, expect, it, vi } from 'vitest'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
 import { BodyReader, type EntrySource, MessageReader } from '../../node/replica/body-reader.ts'

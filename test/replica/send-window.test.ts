@@ -1,3 +1,4 @@
+// @needs large-state
 /** Each duplicate and each refused message has an outcome, of which the cluster keeps only a few thousand. */
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'

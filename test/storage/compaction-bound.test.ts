@@ -1,3 +1,4 @@
+// @needs large-state
 /**
  * Measures the disk space that a log takes in the hardest case: a deep backlog with a part in every segment, beside a
  * queue whose messages are consumed as they come. The disk is simulated, so that the same seed takes the same time.

@@ -1,3 +1,4 @@
+// @needs processes
 import { spawnSync } from 'node:child_process'
 import { mkdtemp, open as openFile, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,3 +1,5 @@
+// @needs large-state
+// @isolated
 /**
  * Checks that the tables of many entries never keep the event loop busy for long. They work page by page, with at
  * most a tight loop over a column, so no turn may call a function for each entry. V8 counts the calls exactly, so the

@@ -1,3 +1,4 @@
+// @needs processes
 import { execFileSync } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { expect, test } from 'vitest'

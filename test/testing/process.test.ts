@@ -1,3 +1,4 @@
+// @needs processes
 import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'

@@ -1,8 +1,8 @@
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { createVitest } from 'vitest/node'
-import { durations, staleNames, testFiles, tierOf } from '../tiers.ts'
+import { describeFile, foldersByNeed, isolatedFolders, testFiles } from '../tiers.ts'
 import { readText } from './sources.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
@@ -26,18 +26,40 @@ it('no project overrides the number of workers that a script asks for', async ()
   expect(new Set(counts)).toEqual(new Set([3]))
 })
 
-it('every test file is run by exactly one stage of the full check', () => {
-  const tiers = stagesOf(true).flatMap(({ command }: { command: string }) => {
-    const script = scripts[/npm (?:run )?(\S+)(?: -- --shard=1\/\d+)?$/.exec(command)?.[1] ?? '']
-    return /vitest run --mode (\S+)/.exec(script)?.[1] ?? []
+/** The need of each stage that runs all files with one. */
+function needsOf(isFull: boolean): string[] {
+  return stagesOf(isFull, 1).flatMap(({ command }: { command: string }) => {
+    const [, script, argument = ''] = /npm (?:run )?(\S+)(?: -- (\S+))?$/.exec(command) ?? []
+    return /vitest run --mode +(\S+)/.exec(`${scripts[script!]} ${argument}`)?.[1] ?? []
   })
-  const run = tiers.flatMap((tier: string) => testFiles.filter((file) => tierOf(file) === tier))
+}
+
+it('every test file is run by exactly one stage of the full check', () => {
+  const run = needsOf(true).flatMap((need) => testFiles.filter((file) => file.need === need))
   // The packaging check runs the tests in these folders with Jest.
   const isForJest = (file: string) => /^(examples.nestjs|test.packaging)\b/.test(path.relative(root, file))
   const others = namedLikeTests().filter((file) => !isForJest(file))
-  expect(run.map((file: string) => path.join(root, file)).toSorted()).toEqual(others.toSorted())
+  expect(run.map(({ file }) => path.join(root, file)).toSorted()).toEqual(others.toSorted())
 })
 
-it('the lists of test files name only files that exist', () => {
-  expect([...staleNames(), ...Object.keys(durations).filter((file) => !testFiles.includes(file))]).toEqual([])
+it('CI runs the files that need only Node', () => {
+  expect(needsOf(false)).toEqual(expect.arrayContaining(['sources', 'nothing', 'large-state', 'processes']))
+})
+
+it('a file has the need of its innermost folder, unless it names its own', () => {
+  expect(describeFile('test/memory/a.test.ts', '').need).toBe('nothing')
+  expect(describeFile('test/memory/fill/a.test.ts', '').need).toBe('full-heap')
+  expect(describeFile('test/memory/a.test.ts', '// @needs processes\n').need).toBe('processes')
+})
+
+it.each([
+  ['test/new/a.test.ts', ''],
+  ['test/raft/a.test.ts', '// @needs ports\n'],
+])('%s belongs to no command if its text is %j', (file, text) => {
+  expect(() => describeFile(file, text)).toThrow(`No command runs ${file}`)
+})
+
+it('the lists of folders name only folders that exist', () => {
+  const folders = [...Object.values(foldersByNeed).flat(), ...isolatedFolders]
+  expect(folders.filter((folder) => !existsSync(path.join(root, 'test', folder)))).toEqual([])
 })

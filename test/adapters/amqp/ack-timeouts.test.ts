@@ -1,3 +1,4 @@
+// @needs nothing
 import { expect, it } from 'vitest'
 import { AckTimeouts } from '../../../node/adapters/amqp/methods/ack-timeouts.ts'
 

@@ -1,3 +1,4 @@
+// @needs nothing
 import { describe, expect, it } from 'vitest'
 import { CommandReader } from '../../../node/adapters/amqp/codec/command-reader.ts'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'

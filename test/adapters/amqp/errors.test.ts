@@ -1,3 +1,4 @@
+// @needs nothing
 /** The mapping of errors to AMQP reply codes. */
 import { expect, it } from 'vitest'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'

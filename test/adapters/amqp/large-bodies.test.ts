@@ -1,3 +1,4 @@
+// @needs nothing
 import { expect, it } from 'vitest'
 import { FrameType } from '../../../node/adapters/amqp/codec/frame-reader.ts'
 import { LargeBodies } from '../../../node/adapters/amqp/large-bodies.ts'

@@ -1,3 +1,4 @@
+// @needs nothing
 import { expect, it } from 'vitest'
 import type { Content } from '../../../node/adapters/amqp/codec/types.ts'
 import { LocalReplies } from '../../../node/adapters/amqp/methods/local-replies.ts'

@@ -1,3 +1,4 @@
+// @needs nothing
 /** AMQP logins on a cluster without users and tokens. */
 import { expect, it } from 'vitest'
 import { readLogin } from '../../../node/adapters/amqp/login.ts'

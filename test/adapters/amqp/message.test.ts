@@ -1,3 +1,4 @@
+// @needs nothing
 import { describe, expect, it } from 'vitest'
 import { RawClient } from '../../../client/raw/raw-client.ts'
 import { noProperties, readProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'

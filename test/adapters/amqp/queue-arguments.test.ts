@@ -1,3 +1,4 @@
+// @needs nothing
 /** The conversion of AMQP queue arguments to the cluster's settings. */
 
 import { describe, expect, it } from 'vitest'

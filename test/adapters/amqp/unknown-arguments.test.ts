@@ -1,3 +1,4 @@
+// @needs nothing
 /** Unsupported queue arguments: clients send many, so each is logged once. */
 import { expect, it } from 'vitest'
 import { UnknownArguments } from '../../../node/adapters/amqp/mapping/unknown-arguments.ts'

@@ -1,3 +1,4 @@
+// @isolated
 /**
  * The pages about Redis's keys and the metrics cost the same with many keys as with a thousand. V8 counts the blocks of
  * code that a real node runs for each request, which does not depend on the speed of the computer.

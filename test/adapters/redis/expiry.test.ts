@@ -1,3 +1,4 @@
+// @isolated
 /** Keys and queues that expire, on clocks that only the test advances. */
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { systemClock } from '../../../node/base/clock.ts'

@@ -1,3 +1,4 @@
+// @isolated
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { shownServer } from '../../../client/connection/server-url.ts'
 import { connected, lose, reopen } from '../support/scene.ts'

@@ -1,3 +1,4 @@
+// @isolated
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Logger } from '../../../client/index.ts'
 import { FrameKind } from '../../../wire/frame.ts'

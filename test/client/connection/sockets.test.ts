@@ -1,3 +1,5 @@
+// @needs processes
+// @isolated
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { runInNewContext } from 'node:vm'

@@ -1,3 +1,4 @@
+// @needs processes
 /** The other end of each test reads with ws alone. */
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'

@@ -1,3 +1,4 @@
+// @needs processes
 /** ws alone is the reference: with the reader of small frames, a socket must emit the same events for the same bytes. */
 import { describe, expect, it } from 'vitest'
 import { readSmallFrames } from '../../../client/ws/read-small-frames.ts'

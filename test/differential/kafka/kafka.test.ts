@@ -59,7 +59,7 @@ it.concurrent.for(seeds(200))('meshmq answers as Kafka does, seed %i', { timeout
   const brokers = { kafka, meshmq: { port: portOf(mesh, mesh.ids[seed % mesh.ids.length]) } }
   const comparison = await compare(drawSteps(seed), brokers)
   if (!comparison.differs) return
-  const failure = `${showMismatch(comparison)}\nReplay: MESHMQ_SEEDS=${seed} npm run test:differential:kafka`
+  const failure = `${showMismatch(comparison)}\nReplay: MESHMQ_SEEDS=${seed} npm run test:with -- kafka`
   // One fault usually fails many seeds, and shrinking is slow.
   if (isShrinking) expect.fail(failure)
   isShrinking = true

@@ -50,7 +50,7 @@ async function compare(seed: number, database: number) {
   const version = seed % 2 === 0 ? 2 : 3
   const ports = [port, mesh().node('n1').adapterPorts.redis!]
   const sides = await Promise.all(ports.map(async (each) => closeAfterTest(await Side.open(each, version, database))))
-  const log = [`Replay: MESHMQ_SEEDS=${seed} npm run test:differential:redis`]
+  const log = [`Replay: MESHMQ_SEEDS=${seed} npm run test:with -- redis`]
   const both = async (commands: readonly Command[], send: (side: Side) => Promise<Value[]>, spoiled?: Set<Command>) => {
     const [expected, found] = (await Promise.all(sides.map(send))) as [Value[], Value[]]
     for (let i = 0; i < Math.max(expected.length, found.length); i++) {

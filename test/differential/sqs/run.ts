@@ -40,7 +40,7 @@ export class Run {
     this.prefix = `seed-${seed}-`
     this.#moto = moto
     this.#meshmq = meshmq
-    this.#calls = [`Replay: MESHMQ_SEEDS=${seed} npm run test:differential:sqs`]
+    this.#calls = [`Replay: MESHMQ_SEEDS=${seed} npm run test:with -- moto`]
   }
 
   name(queue = 'main', isFifo = this.isFifo): string {

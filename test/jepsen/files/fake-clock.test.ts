@@ -1,3 +1,4 @@
+// @needs programs
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import path from 'node:path'

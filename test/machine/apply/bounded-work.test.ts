@@ -1,3 +1,4 @@
+// @needs large-state
 import { describe, expect, it } from 'vitest'
 import {
   ASSIGNMENTS_PER_ENTRY_MAX,

@@ -1,3 +1,4 @@
+// @needs large-state
 /** Whatever the state and the commands, one entry does a bounded amount of work. */
 import { expect, it } from 'vitest'
 import * as constants from '../../../node/machine/base/constants.ts'

@@ -1,3 +1,5 @@
+// @needs large-state
+// @isolated
 /**
  * The machine's count of its work leaves nothing out. V8 counts the blocks of code that run while an entry is applied,
  * which does not depend on the speed of the computer.

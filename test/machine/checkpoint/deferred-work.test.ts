@@ -1,3 +1,4 @@
+// @needs large-state
 /** Checkpoints that are taken while work spans several log entries. */
 
 import { describe, expect, it } from 'vitest'

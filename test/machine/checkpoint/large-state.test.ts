@@ -1,3 +1,4 @@
+// @needs large-state
 /** The work that a snapshot and a query do in one step, on a large state. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { runAtOnce, STEP_ITEMS } from '../../../node/machine/checkpoint/snapshot-steps.ts'

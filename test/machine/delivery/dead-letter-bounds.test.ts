@@ -1,3 +1,4 @@
+// @needs large-state
 /** Dead letters neither multiply without bound nor cycle for ever, whatever the settings of the queues are. */
 import { expect, it } from 'vitest'
 import { DEAD_LETTER_COPIES_MAX } from '../../../node/machine/base/constants.ts'

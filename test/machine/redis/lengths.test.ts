@@ -1,3 +1,4 @@
+// @needs large-state
 /** The length of a stream, and the messages that its groups have missed, beyond the gaps that a partition remembers. */
 import { expect, it } from 'vitest'
 import type { Operation } from '../../../wire/redis/operations.ts'

@@ -1,3 +1,4 @@
+// @needs large-state
 /** The limits of streams, and the bounds on the work that they cause in one entry. */
 
 import { describe, expect, it } from 'vitest'

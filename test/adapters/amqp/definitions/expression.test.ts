@@ -1,3 +1,4 @@
+// @needs nothing
 import { expect, it } from 'vitest'
 import { Expression } from '../../../../node/adapters/amqp/definitions/expression.ts'
 import { covers } from '../../../../wire/model/permissions/patterns.ts'

@@ -1,3 +1,4 @@
+// @needs nothing
 /** The import of RabbitMQ's permissions by operation. */
 import { expect, it } from 'vitest'
 import type { Definitions } from '../../../../client/index.ts'

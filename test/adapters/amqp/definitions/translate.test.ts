@@ -1,3 +1,4 @@
+// @needs nothing
 import { describe, expect, it } from 'vitest'
 import type { Definitions } from '../../../../client/index.ts'
 import { isRabbitFile, readRabbitFile, translate } from '../../../../node/adapters/amqp/definitions/translate.ts'

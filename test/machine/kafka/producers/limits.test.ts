@@ -1,3 +1,5 @@
+// @needs large-state
+// @isolated
 /** The limits of producers, and the bounds on the work that they cause in one entry. */
 
 import { afterEach, expect, it } from 'vitest'
