@@ -101,11 +101,16 @@ it("disconnects a hung host's clients, which come back, and serves nothing after
   const client = closeAfterTest(await node.connect({ logger: false }))
   const queue = client.queue('jobs')
   await queue.declare({ visibilityTimeoutMs: HOUR_MS })
+  const statuses = Array.fromAsync(client.status())
   await queue.send('job')
   await queue.receive()
   blockUntil(node, '/status', /"sessions": ?0/)
-  expect(await queue.receive({ waitMs: 20_000 })).toMatchObject([{ body: 'job' }])
+  const received = await queue.receive({ waitMs: 20_000 })
+  expect(received).toMatchObject([{ body: 'job' }])
   await client.close()
+  // This is the second attempt, unless a stall of this process has disconnected the client once more.
+  const disconnects = (await statuses).filter(({ type }) => type === 'disconnected')
+  expect(received[0]!.attempt).toBeOneOf(disconnects.map((_, i) => 2 + i))
 
   await Promise.all([node.stop(), node.stop()])
   expect(node.status()).toMatchObject({ node: 'n1', sessions: 0 })

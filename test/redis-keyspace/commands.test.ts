@@ -265,3 +265,21 @@ it.each([
   runAll(keyspace, add('x'.repeat(65)))
   expect(runAll(keyspace, `${scan} k 0 COUNT 5`)).toMatch(/^\[[1-9]/)
 })
+
+it('ZADD does not search its repeated options for each member', () => {
+  const members = numbered(500)
+  const args = ['ZADD', 'z', ...Array(500).fill('CH'), ...members.flatMap((member) => ['1', member])]
+  const { includes } = Array.prototype
+  let searched = 0
+  Array.prototype.includes = function (value) {
+    searched += this.length
+    return includes.call(this, value)
+  }
+  try {
+    expect(attempt(new MemoryKeyspace(), args)).toBe(members.length)
+  } finally {
+    Array.prototype.includes = includes
+  }
+  expect(searched).toBeGreaterThan(0)
+  expect(searched).toBeLessThan(20 * args.length)
+})
