@@ -44,12 +44,17 @@ export async function writeVersion10State(client: Client, ports: AdapterPorts, c
   await cy.pauseSchedule('cart.cy.reminder')
   await cy.close()
 
-  await client.schedule('paused', YEARLY, { topic: 'year.began' })
+  await client.queue('new-year').declare()
+  await client.schedule('paused', YEARLY, { queue: 'new-year' })
   await client.pauseSchedule('paused')
-  await client.admin.setUser('former', { tokens: { main: 'the-token-of-a-former-user' }, rights: { publish: ['#'] } })
-  await client.admin.importDefinitions({
-    schedules: [{ schedule: 'orphaned', ...YEARLY, topic: 'year.began', owner: 'former' }],
+  await client.admin.setUser('former', {
+    tokens: { main: 'the-token-of-a-former-user' },
+    rights: { queues: ['new-year'] },
   })
+  await client.schedule('orphaned', YEARLY, { queue: 'new-year' })
+  const { schedules = [] } = await client.admin.exportDefinitions()
+  const orphaned = schedules.find(({ schedule }) => schedule === 'orphaned')!
+  await client.admin.importDefinitions({ schedules: [{ ...orphaned, owner: 'former' }] })
   await client.admin.removeUser('former')
 
   await withChannel(ports, async (channel) => {
@@ -91,7 +96,7 @@ export async function expectVersion10Continues(
   jobId: string,
 ): Promise<void> {
   const [cy, dee] = [await customers('cy'), await customers('dee')]
-  assert.equal((await cy.queue('checkouts').status(jobId)).state, 'ready')
+  assert.equal((await cy.queue('checkouts').status(jobId)).state, 'waiting')
   await assert.rejects(dee.queue('checkouts').status(jobId), { code: 'Forbidden' })
   await assert.rejects(dee.queue('cart.cy').send('not mine'), { code: 'Forbidden' })
   await assert.rejects(dee.resumeSchedule('cart.cy.reminder'))
