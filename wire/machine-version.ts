@@ -8,8 +8,8 @@
  * The oldest version under which a cluster serves: that of the previous release. Only the state machine and the readers
  * of stored formats know older ones.
  */
-export const MACHINE_VERSION_MIN = 9
+export const MACHINE_VERSION_MIN = 10
 /** The version of a log that names none. */
 export const FIRST_MACHINE_VERSION = 3
 /** The newest version that this release supports. */
-export const MACHINE_VERSION = 10
+export const MACHINE_VERSION = 11

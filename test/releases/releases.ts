@@ -9,6 +9,7 @@ export const RELEASES = [
   { release: '83b3fad7', version: '0.5.0', machineVersion: 7 },
   { release: '60a3deff', version: '0.6.0', machineVersion: 8 },
   { release: '6b67c119', version: '0.7.0', machineVersion: 9 },
+  { release: '874101c1', version: '0.8.0', machineVersion: 10 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

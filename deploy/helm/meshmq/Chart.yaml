@@ -1,5 +1,5 @@
 apiVersion: v2
 name: meshmq
 description: A meshmq cluster, with the ports for clients of RabbitMQ, Kafka, SQS and Redis
-version: 0.8.0-dev
-appVersion: 0.8.0-dev
+version: 0.9.0-dev
+appVersion: 0.9.0-dev
