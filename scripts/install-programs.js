@@ -43,7 +43,7 @@ const installers = {
     conda('kubernetes-1.34', 'kubernetes-helm=4.2.0 kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16'),
   identity() {
     for (const name of ['debian', 'kubernetes', 'kafka']) installers[name]()
-    keycloak('26.8.4')
+    keycloak('26.7.3')
     conda('oauth2-proxy-7.15.1', 'oauth2-proxy=7.15.1')
     pip('identity-clients-1', 'confluent-kafka==2.17.0 pika==1.5.2 redis[jwt]==8.2.1')
   },
