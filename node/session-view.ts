@@ -24,8 +24,7 @@ const viewPermissions: Readonly<Record<ViewMember, readonly (Need | 'owner')[]>>
   queueStats: ['see', 'owner'],
   isEmpty: ['read'],
   needsRenewal: ['read'],
-  // These two guard deletions, so they serve every user who may delete.
-  hasBlockedPops: ['delete', 'manage'],
+  // It guards a deletion, so it serves every user who may delete.
   useOfStream: ['delete stream', 'manage'],
   sharedQueueNames: ['see'],
   keepsDeadLetters: ['see'],
@@ -144,8 +143,6 @@ export function sessionViewOf({ gateway, replica, members }: NodeCore, id: numbe
     queueStats: lookup('queueStats', queues.statsWithoutBindings),
     isEmpty: lookup('isEmpty', (name) => queues.isEmptyAt(name, replica.wallNow())),
     needsRenewal: lookup('needsRenewal', (name) => queues.needsRenewal(name, replica.wallNow())),
-    hasBlockedPops: (name) =>
-      queues.kindOf(name) === 'queue' && queues.blockedPopsOn(name) > 0 && allows('hasBlockedPops', name),
     useOfStream: async (name) =>
       lookup('useOfStream', streams.idOf)(name) === undefined ? undefined : await useOf(machine, members, name),
     sharedQueueNames: async (prefix) => {

@@ -1,13 +1,11 @@
 /** Manages the users of the cluster: their credentials, permissions and quotas. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type AccessKey, accessKeyProblem, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
-import { escapeBraces, mapPatterns, patternsWithBraces } from '../../wire/model/permissions/placeholders.ts'
 import {
   type DeniedPatterns,
   patternPermissions,
@@ -15,7 +13,7 @@ import {
   type UserRights,
 } from '../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
-import { ALL_QUOTAS, IDENTITY_QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
+import { ALL_QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -104,36 +102,9 @@ function quotaValueProblem(quota: string, value: unknown): string | undefined {
   return problem && `${problem}, not ${typeof value === 'string' ? `the string '${value}'` : shown(value)}`
 }
 
-/**
- * Waits until the cluster's machine version knows all that these valid changes use. An earlier one would take
- * placeholders for ordinary words.
- */
-export async function untilUsersApply(
-  { machineVersion }: Session,
-  users: readonly Pick<UserChanges, 'trust' | 'rights' | 'denied' | 'quotas'>[],
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const until = (version: number, what: string) => machineVersion.until(version, what, timeoutMs, signal)
-  const rules = users.flatMap(({ trust }) => Object.keys(defined(trust ?? {})))
-  if (rules.some((rule) => trustProblem(rule, true, true) !== undefined))
-    await until(featureVersions.authorityClaims, "trust rules with the claims 'o', 'ou' and 'ca', or '&' in a value")
-  if (users.some((user) => patternsWithBraces(user).length > 0))
-    await until(featureVersions.placeholders, 'placeholders in permissions')
-  if (users.some(({ quotas }) => IDENTITY_QUOTAS.some((quota) => quotas?.[quota] !== undefined)))
-    await until(featureVersions.identityQuotas, 'quotas for each identity')
-}
-
 export async function listUsers(session: Session, options?: CallOptions): Promise<UserInfo[]> {
   const signal = rejectUnknown('users', options)
-  const { users, hasPlaceholders } = await session.queries.ask('users', { consistent: true }, { signal })
-  if (hasPlaceholders) return users
-  // The upgrade will escape them too, so that nobody takes literal braces for a placeholder.
-  return users.map((user) => ({
-    ...user,
-    rights: mapPatterns(user.rights, escapeBraces),
-    ...(user.denied && { denied: mapPatterns(user.denied, escapeBraces) }),
-  }))
+  return (await session.queries.ask('users', { consistent: true }, { signal })).users
 }
 
 export async function generateAccessKey(session: Session, options?: CallOptions): Promise<AccessKey> {
@@ -165,7 +136,6 @@ export async function setUser(
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = rejectUnknown('setUser', options)
-  await untilUsersApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
   await preventLockout(session, changes, signal)
   const scram = changes?.scram ?? (typeof password === 'string' ? await ownScram(session, user, signal) : undefined)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>

@@ -10,9 +10,8 @@ export class ClusterTime {
   /** For each of the latest readings, the cluster's time minus the monotonic time at its arrival. */
   #offsets: readonly number[] = []
 
-  /** A node of release 0.7.0 sends no time. */
-  read(clusterMs: number | undefined, nowMs: number): void {
-    if (typeof clusterMs === 'number') this.#offsets = [...this.#offsets.slice(1 - READINGS_MAX), clusterMs - nowMs]
+  read(clusterMs: number, nowMs: number): void {
+    this.#offsets = [...this.#offsets.slice(1 - READINGS_MAX), clusterMs - nowMs]
   }
 
   /** A reading arrives late, so the result is never too late, and the highest offset is the most accurate. */

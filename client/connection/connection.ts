@@ -68,7 +68,7 @@ export interface ConnectionCallbacks {
   /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
   /** Called with the cluster's time from each welcome and heartbeat. */
-  clockRead(clockMs: number | undefined): void
+  clockRead(clockMs: number): void
   /**
    * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away
    * from. An error thrown here ends the socket, not the client.

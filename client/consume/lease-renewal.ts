@@ -145,8 +145,7 @@ export class LeaseRenewal {
   /** Returns false if the delivery is claimed already, or if its lease would end before the node disconnects the client. */
   #claimFrom(first: number, nowMs: number): boolean {
     if (first <= this.#claim.upTo) return false
-    const { acceptsClaims, silence } = this.#settles
-    if (!acceptsClaims || this.#settings.visibilityTimeoutMs <= silence.blockedMsMax) return false
+    if (this.#settings.visibilityTimeoutMs <= this.#settles.silence.blockedMsMax) return false
     const isBurst = nowMs - this.#claim.atMs < BURST_MS
     const count = isBurst ? Math.min(BURST_FACTOR * this.#claim.count, limits.prefetchMax) : 1
     const upTo = Math.min(first + count - 1, this.#holder.lastDelivery)

@@ -6,7 +6,6 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { errorBytesMax } from '../../wire/frames/error-table.ts'
 import { type JobReport, reportBytes } from '../../wire/frames/job-reports.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
@@ -99,10 +98,6 @@ export class SettleSender {
 
   get silence(): Silence {
     return this.#context.silence
-  }
-
-  get acceptsClaims(): boolean {
-    return this.#context.machineVersion.isInForce(featureVersions.claimedDeliveries)
   }
 
   trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {

@@ -4,7 +4,6 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { StatusFeed } from '../base/status.ts'
-import type { FeatureGate } from '../connection/feature-gate.ts'
 import type { Silence } from '../connection/heartbeat.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
 import type { Telemetry } from '../tracing/telemetry.ts'
@@ -25,7 +24,6 @@ export interface SessionContext {
   readonly logger: Logger
   readonly feed: StatusFeed
   readonly telemetry: Telemetry | undefined
-  readonly machineVersion: FeatureGate
   readonly silence: Silence
   /** The timeout of commands and settles, milliseconds. */
   readonly commandTimeoutMs: number

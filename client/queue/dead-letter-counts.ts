@@ -4,12 +4,9 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { DeadLetterCount } from '../../wire/frames/queries.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
-import type { QueueFigures } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { readAllPages } from '../connection/all-pages.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
@@ -23,15 +20,16 @@ export interface LocatedDeadLetterCount extends DeadLetterCount {
 export interface DeadLetterCountOptions extends CallOptions, Pick<DeadLetterFilter, 'origin'> {}
 
 const CONCURRENT_QUERIES_MAX = 16
-const PAGE_ROWS = 500
 
 export async function countDeadLetters(
   session: Session,
   { origin, ...options }: DeadLetterCountOptions,
 ): Promise<LocatedDeadLetterCount[]> {
-  const holders = session.machineVersion.isInForce(featureVersions.deadLetterQueues)
-    ? await session.queries.ask('deadLetterQueues', { ...readFilter({ origin }), consistent: true }, options)
-    : await possibleHolders(session, options)
+  const holders = await session.queries.ask(
+    'deadLetterQueues',
+    { ...readFilter({ origin }), consistent: true },
+    options,
+  )
   const names = [...new Set([DEAD_LETTERS, ...holders.sort()])]
   const counts: LocatedDeadLetterCount[] = []
   for (let at = 0; at < names.length; at += CONCURRENT_QUERIES_MAX) {
@@ -59,27 +57,4 @@ export async function deadLetterCountsIn(
     if (error.code === 'NotFound' || isHidden) return []
     throw error
   }
-}
-
-async function possibleHolders(session: Session, options: CallOptions): Promise<string[]> {
-  const queues = await listQueues(session, options)
-  const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
-  // A user may read its dead letters in a queue that it cannot list.
-  return [...filled, ...queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))]
-}
-
-/** Lists the queues that the user may see, or only those with ready messages if one response cannot hold them all. */
-async function listQueues({ queries }: Session, options: CallOptions): Promise<readonly QueueFigures[]> {
-  try {
-    return await readAllPages((after) => queries.ask('queues', { after, consistent: true }, options))
-  } catch (error) {
-    if (!(error instanceof MeshError) || error.code !== 'LimitExceeded') throw error
-  }
-  const filled: QueueFigures[] = []
-  for (let offset = 0; filled.length === offset; offset += PAGE_ROWS) {
-    const page = { sort: 'ready', descending: true, offset, max: PAGE_ROWS }
-    const { queues } = await queries.ask('queuePage', page, { signal: options.signal })
-    filled.push(...queues.filter(({ ready }) => ready > 0))
-  }
-  return filled
 }

@@ -3,7 +3,6 @@
  * change it only says that there is one, and the status is then looked up as by `queue.status`.
  */
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { SeenJob } from '../../wire/model/job.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -26,7 +25,7 @@ export async function* watchJob(
 ): AsyncGenerator<JobStatus, void> {
   rejectUnknown('watch', options, ['signal'], 'second')
   checkSelector('watch', selector)
-  const { clock, machineVersion } = session
+  const { clock } = session
   const signal = options?.signal
   const persistently = async <T>(call: () => Promise<T>): Promise<T> => {
     for (;;) {
@@ -41,7 +40,6 @@ export async function* watchJob(
     }
   }
   const lookUp = (job: MessageSelector) => persistently(() => statusOf(jobs, job, { signal }, session, settings))
-  await machineVersion.until(featureVersions.jobWatches, 'watches of jobs', settings.publishTimeoutMs, signal)
   const id = typeof selector === 'string' ? selector : (await lookUp(selector)).id
   if (id === undefined) return yield { state: 'unknown' }
 

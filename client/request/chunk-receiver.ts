@@ -91,7 +91,7 @@ export class ChunkReceiver implements AsyncIterableIterator<Message> {
       this.#round++
       return request.sendCredit()
     }
-    for (const chunk of chunks.slice(this.#received - first)) this.add(chunk, wallMs)
+    for (const chunk of chunks.slice(this.#received - first)) this.#add(chunk, wallMs)
     if (end === true) request.end('completed')
     else if (end !== false) {
       const [text, details] = [end[0], readErrorDetails(end[1])]
@@ -102,7 +102,7 @@ export class ChunkReceiver implements AsyncIterableIterator<Message> {
     }
   }
 
-  add(chunk: Uint8Array, wallMs: number): void {
+  #add(chunk: Uint8Array, wallMs: number): void {
     this.#wallMs = wallMs
     this.#received++
     this.#bufferedBytes += chunk.length

@@ -84,9 +84,8 @@ export class IncomingRequests {
 
   /** Returns the request if its handler may start now. Otherwise queues or declines it. */
   #admit(item: RequestedItem, responder: Served, wallMs: number, nowMs: number): OpenRequest | undefined {
-    const [id, topic, bytes, givenMs, , caller = '', windowBytes = 0] = item
+    const [id, topic, bytes, leftMs, , caller, windowBytes] = item
     if (this.open.size >= OPEN_MAX) return void this.#reply([id, null, 'the responder is overloaded', BUSY])
-    const leftMs = givenMs || Number.POSITIVE_INFINITY
     // The time of a stream applies only until its handler starts.
     const timeMs = windowBytes > 0 ? Number.POSITIVE_INFINITY : leftMs
     const message = new ReceivedRequest({ id, topic, wallMs, bytes }, timeMs, caller)

@@ -1,5 +1,4 @@
 /** The calls that build on single requests: `requestStream`, `requestAll`, and the list of responders. */
-import { featureVersions } from '../../wire/features.ts'
 import type { ListenerRow, ResponderInfo } from '../../wire/model/management/services.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { callersTrace } from '../base/handler-context.ts'
@@ -66,9 +65,8 @@ export class RequestCalls {
 
   async responders(pattern: string, signal: AbortSignal | undefined): Promise<ResponderInfo[]> {
     checkPattern(pattern)
-    const leftMs = await this.#untilSupported('list of responders', this.#timeoutMs, signal)
     const bySession = new Map<number, ResponderInfo & { readonly topics: string[] }>()
-    for (const row of await this.#listeners(pattern, leftMs, signal)) {
+    for (const row of await this.#listeners(pattern, this.#timeoutMs, signal)) {
       const known = bySession.get(row.session)
       if (known?.topics.includes(row.pattern) === false) known.topics.push(row.pattern)
       else if (known === undefined && row.node !== '') bySession.set(row.session, infoOf(row))
@@ -81,11 +79,7 @@ export class RequestCalls {
     return this.#queries.ask('responders', { name, consistent: true }, { timeoutMsMax, signal })
   }
 
-  #untilSupported(what: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {
-    return this.#context.machineVersion.until(featureVersions.requestFeedback, what, timeoutMs, signal)
-  }
-
-  /** Traces the call, prepares its request, and runs it once the body is valid and the cluster supports the call. */
+  /** Traces the call, prepares its request, and runs it once the body is valid. */
   #call<T>(
     call: string,
     { name, schema }: Topic,
@@ -98,7 +92,7 @@ export class RequestCalls {
       const request = this.#requester.prepare(call, name, body, traced, schema)
       const { validation, timeoutMs, signal } = request
       const leftMs = validation === undefined ? timeoutMs : await awaitValidation(validation, clock, timeoutMs, signal)
-      return await run(request, await this.#untilSupported(call, leftMs, signal))
+      return await run(request, leftMs)
     }
     return telemetry === undefined ? start(options) : telemetry.send('request', name, options, callersTrace(), start)
   }

@@ -300,11 +300,6 @@ export class Requester {
         this.#reject(number, meshErrorOf(error, `${describe(waiting)}: ${text ?? error}`, { cause }))
       } else if (waiting.stream === undefined) this.#resolve(number, waiting, bytes, wallMs)
       else if (code === true) waiting.stream.arrived(bytes, wallMs)
-      else {
-        // A responder of 0.7.0 answers with an ordinary reply.
-        waiting.stream.add(bytes, wallMs)
-        this.#take(number)?.resolve(undefined as never)
-      }
     }
   }
 

@@ -3,7 +3,6 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { RequestedItem } from '../../wire/frames/requests.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
-import { topicMatches } from '../../wire/model/topic-match.ts'
 import { type CallOptions, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
@@ -46,7 +45,6 @@ export class Responders {
   /** A closing responder stays here until the cluster has unregistered it, since requests may still arrive. */
   readonly #byListener = new Map<number, Responder>()
   /** Counts the requests that name no listener, which the matching responders take in turn. */
-  #turn = 0
   /** The listeners of closed responders whose `unlisten` could not be sent. They would stay as long as the session. */
   readonly #stillRegistered: number[] = []
   readonly #permissions: PermissionWatch
@@ -104,11 +102,7 @@ export class Responders {
     this.incoming.requested(items, this.#responderFor)
   }
 
-  readonly #responderFor = ([, topic, , , listener]: RequestedItem): Responder | undefined => {
-    if (listener) return this.#byListener.get(listener)
-    const matching = [...this.#responders].filter(({ pattern }) => topicMatches(pattern, topic))
-    return matching[this.#turn++ % matching.length]
-  }
+  readonly #responderFor = ([, , , , listener]: RequestedItem) => this.#byListener.get(listener)
 
   sessionLost(error: MeshError): void {
     this.incoming.abandon(error)

@@ -1,5 +1,4 @@
 /** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
-import { featureVersions } from '../../wire/features.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { scheduleIdProblem } from '../../wire/model/schedule.ts'
@@ -40,14 +39,7 @@ export class Schedules {
   }
 
   async setPaused(id: string, isPaused: boolean, signal: Signal): Promise<void> {
-    checkId(id)
-    const leftMs = await untilPausesApply(this.#session, this.#timeoutMs, signal)
-    await this.#session.publisher.command(
-      { type: isPaused ? 'pauseSchedule' : 'resumeSchedule', schedule: id },
-      leftMs,
-      undefined,
-      signal,
-    )
+    await this.#command(isPaused ? 'pauseSchedule' : 'resumeSchedule', id, signal)
   }
 
   async get(id: string, signal: Signal): Promise<Schedule | undefined> {
@@ -72,15 +64,14 @@ export class Schedules {
     return all
   }
 
-  async #command(type: 'removeSchedule' | 'runSchedule', id: string, signal: Signal): Promise<Result> {
+  async #command(
+    type: `${'remove' | 'run' | 'pause' | 'resume'}Schedule`,
+    id: string,
+    signal: Signal,
+  ): Promise<Result> {
     checkId(id)
     return await this.#session.publisher.command({ type, schedule: id }, this.#timeoutMs, undefined, signal)
   }
-}
-
-/** Waits until the cluster can pause schedules. Resolves with what is left of the timeout. */
-export function untilPausesApply({ machineVersion }: Session, timeoutMs: number, signal: Signal): Promise<number> {
-  return machineVersion.until(featureVersions.pausedSchedules, 'pauses of schedules', timeoutMs, signal)
 }
 
 function checkId(id: string): void {

@@ -2,7 +2,6 @@
 
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import type { NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
@@ -87,8 +86,8 @@ export class MemberQueries implements Members {
   }
 
   async followed(streams: readonly number[]): ReturnType<Members['followed']> {
-    const { own, replica } = this.#options
-    const nodes = replica.machine.version >= featureVersions.sharedUse ? this.#members : [own]
+    const { replica } = this.#options
+    const nodes = this.#members
     const answers = await Promise.all(nodes.map((node) => this.#ask(node, { kind: 'followed', streams })))
     const [stream] = answers.flatMap((followed) => followed ?? [])
     if (stream !== undefined) return { stream, use: FOLLOWED }
@@ -100,10 +99,7 @@ export class MemberQueries implements Members {
   }
 
   async requests(text: string): Promise<Map<string, MemberRequests | undefined>> {
-    const { own, replica } = this.#options
-    const mayAsk = (node: string) => node === own || replica.machine.version >= featureVersions.requestFeedback
-    const ask = async (node: string) =>
-      [node, mayAsk(node) ? await this.#ask(node, { kind: 'requests', text }) : undefined] as const
+    const ask = async (node: string) => [node, await this.#ask(node, { kind: 'requests', text })] as const
     return new Map(await Promise.all(this.#members.map(ask)))
   }
 

@@ -33,7 +33,7 @@ import type { FreeSpace } from '../disk/free-space.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/table/row.ts'
 import { type Boot, type Machine, PAGE_BYTES, type QueueView } from '../machine/index.ts'
-import { type AddressBook, hasAddresses } from '../members/address-book.ts'
+import type { AddressBook } from '../members/address-book.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
@@ -214,9 +214,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const warnings: string[] = []
     const unaddressedIds = unaddressed(replica.membership, (id) => addresses.urlOf(id))
     if (unaddressedIds.length > 0) {
-      const advice = hasAddresses(replica.membership)
-        ? "start each with --join, or run 'meshmq cluster add ID URL'"
-        : "finalize the upgrade with 'meshmq cluster upgrade'"
+      const advice = "start each with --join, or run 'meshmq cluster add ID URL'"
       warnings.push(`no address of ${unaddressedIds.join(', ')}: ${advice}`)
     }
     for (const id of addresses.ids()) {

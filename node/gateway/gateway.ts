@@ -535,7 +535,6 @@ export class Gateway implements ClientEffects {
       broadcastsOf: (session) => this.#node.broadcastsOf?.(session),
       queries: this.#queries,
       traffic,
-      acceptsFeedback: handshake.hello.release !== undefined,
       logger: config.logger,
     })
   }

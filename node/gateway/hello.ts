@@ -19,11 +19,11 @@ const hello = z.object({
   name: z.string().max(limits.nameBytesMax).optional(),
   session: z.int().nonnegative().optional(),
   connection: z.int().nonnegative(),
-  release: z.string().optional(),
+  release: z.string(),
 })
 
 /** The validated fields of a client's first frame (the hello), without the credentials. */
-export type CheckedHello = Omit<Hello, keyof Credentials | 'release'> & Partial<Pick<Hello, 'release'>>
+export type CheckedHello = Omit<Hello, keyof Credentials>
 
 /** A client's first frame (the hello), of which only the versions are validated so far. */
 export interface UncheckedHello {
@@ -62,9 +62,8 @@ export function readHello(frame: Uint8Array): UncheckedHello {
   return { credentials, read: () => readRest(fields) }
 }
 
-/** Clients of 0.5.0 to 0.7.0 name no release, and send equal hellos. Older ones lack `acceptsUnlessStarted`. */
-function isServed({ release, acceptsUnlessStarted }: Record<string, unknown>): boolean {
-  if (typeof release !== 'string') return acceptsUnlessStarted === true
+function isServed({ release }: Record<string, unknown>): boolean {
+  if (typeof release !== 'string') return false
   const [major, minor] = release.split('.', 2).map(Number)
   const [majorMin, minorMin] = PREVIOUS_RELEASE.split('.').map(Number)
   return major! > majorMin! || (major === majorMin && minor! >= minorMin!)

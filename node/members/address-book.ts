@@ -8,7 +8,6 @@
  * have led it to one of them.
  */
 import { allMembers, isSameMember, type Member, type Membership } from '../../raft/index.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { isDialable, isLoopbackUrl } from '../config/address.ts'
 import { dialedUrl, type NodeConfig } from '../config/config.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
@@ -21,11 +20,6 @@ export interface AddressBookOptions {
   readonly needsLogin: () => boolean
   readonly applied: () => Membership | undefined
   readonly newest: () => Membership | undefined
-}
-
-/** Whether addresses may be added to this membership. The previous release cannot read them. */
-export function hasAddresses(membership: Pick<Membership, 'machineVersion'> | undefined): boolean {
-  return (membership?.machineVersion ?? 0) >= featureVersions.addresses
 }
 
 export class AddressBook {

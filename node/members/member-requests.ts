@@ -15,7 +15,7 @@ import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
 import type { CallAnswer } from '../peers/member-calls.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Replica } from '../replica/replica.ts'
-import { type AddressBook, hasAddresses } from './address-book.ts'
+import type { AddressBook } from './address-book.ts'
 import type { JoinedLearners } from './joined-learners.ts'
 import type { MembershipOperations } from './membership-operations.ts'
 import { spareVoters } from './spare-voters.ts'
@@ -25,7 +25,7 @@ export interface MemberRequestsOptions {
   readonly logger: Logger
   /** How long a call waits for its change of the membership, milliseconds. */
   readonly timeoutMs: number
-  readonly replica: Pick<Replica, 'barrier' | 'driver' | 'membership' | 'role'>
+  readonly replica: Pick<Replica, 'barrier' | 'driver' | 'hasOlderRules' | 'membership' | 'role'>
   readonly mesh: Pick<Mesh, 'call' | 'identities'>
   readonly addresses: AddressBook
   readonly operations: Pick<MembershipOperations, 'commit' | 'remove' | 'requireRoom'>
@@ -99,7 +99,7 @@ export class MemberRequests {
         `the data directory of '${id}' was removed from the cluster: empty it and use the option join, or run ${add}`,
       )
     }
-    if (!hasAddresses(replica.membership)) {
+    if (replica.hasOlderRules) {
       throw new MeshError('Precondition', "finalize the upgrade of the cluster first, with 'meshmq cluster upgrade'")
     }
     if (listed === undefined && namesakes.length > 0) throw this.#otherDirectory(caller)

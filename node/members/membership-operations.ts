@@ -21,10 +21,11 @@ import {
   type RaftStatus,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { MEMBERS_MAX } from '../config/cluster-size.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 import type { CallResult } from '../peers/member-calls.ts'
-import { type AddressBook, hasAddresses } from './address-book.ts'
+import type { AddressBook } from './address-book.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
 import { successorOf } from './member-replacer.ts'
 import type { MembershipOperation, OperationAnswer } from './operation.ts'
@@ -35,8 +36,6 @@ const POLL_MS = 20
 const DIAL_MS = 250
 
 type Addition = Extract<MembershipOperation, { what: 'add' }>
-
-const FINALIZE = "finalize the upgrade with 'meshmq cluster upgrade', or add it to the --cluster of every node"
 
 /** Nothing on an emptied disk shows that the cluster has grown, and a sole founder asks nobody before it bootstraps. */
 export function soleFounderProblem(id: string): string {
@@ -144,20 +143,13 @@ export class MembershipOperations {
     const { addresses, applied, own, peer } = this.#options
     // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
-    const [known, isStored] = [addresses.toShare(id), hasAddresses(applied())]
-    const url = given ?? known
-    if (url === undefined) {
-      throw new MeshError(
-        'NotFound',
-        `the leader ${own} has no address for '${id}': ${isStored ? 'give its URL' : FINALIZE}`,
-      )
-    }
-    if (!isStored && addresses.toDial(url) !== known) {
-      throw new MeshError('Precondition', `the cluster cannot store the address of '${id}' yet: ${FINALIZE}`)
-    }
-    const found = isStored && given !== undefined ? await this.#find(id, given, deadlineMs) : undefined
+    if ((applied()?.machineVersion ?? 0) < MACHINE_VERSION_MIN)
+      throw new MeshError('Precondition', "finalize the upgrade of the cluster first, with 'meshmq cluster upgrade'")
+    const url = given ?? addresses.toShare(id)
+    if (url === undefined) throw new MeshError('NotFound', `the leader ${own} has no address for '${id}': give its URL`)
+    const found = given === undefined ? undefined : await this.#find(id, given, deadlineMs)
     const check = () => this.#requireJoinable(id, found ?? peer(id))
-    const member = { id, incarnation: check().incarnation, ...(isStored && { url }) }
+    const member = { id, incarnation: check().incarnation, url }
     const listed = allMembers(applied()).find((each) => isSameMember(each, member))
     const isVoter = isAmong(applied()?.voters ?? [], member)
     if (found !== undefined && listed !== undefined) {

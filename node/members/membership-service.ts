@@ -9,7 +9,7 @@ import { foundersOf, type NodeConfig } from '../config/config.ts'
 import { connectionTimersOf } from '../config/peer-timeout.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Replica } from '../replica/replica.ts'
-import { type AddressBook, hasAddresses } from './address-book.ts'
+import type { AddressBook } from './address-book.ts'
 import { JoinedLearners } from './joined-learners.ts'
 import { MemberRequests } from './member-requests.ts'
 import { type MembershipOperations, soleFounderProblem } from './membership-operations.ts'
@@ -72,7 +72,7 @@ export class MembershipService {
    */
   #storeAddresses(): void {
     const { addresses, replica } = this.#options
-    if (!replica.role.established || !hasAddresses(replica.membership)) return
+    if (!replica.role.established || replica.hasOlderRules) return
     const { hasMoved } = addresses
     const members = allMembers(replica.driver.status().membership).flatMap((member) => {
       const url = hasMoved || member.url === undefined ? addresses.toStore(member.id) : member.url
@@ -86,7 +86,7 @@ export class MembershipService {
     const { config, onFatal, replica } = this.#options
     if (foundersOf(config).length !== 1) return
     const { membership } = replica.driver.status()
-    if (!hasAddresses(membership) || allMembers(membership).every(({ id }) => id === config.id)) return
+    if (allMembers(membership).every(({ id }) => id === config.id)) return
     onFatal(new MeshError('Precondition', `the cluster has other members, but ${soleFounderProblem(config.id)}`))
   }
 }

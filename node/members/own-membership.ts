@@ -4,7 +4,7 @@
  * a leader is that its log does not list.
  */
 
-import { allMembers, type Clock, isAmong, isSameMember, type Member } from '../../raft/index.ts'
+import { allMembers, type Clock, isSameMember, type Member } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { stoppedError } from '../base/stopped.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -12,7 +12,7 @@ import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
 import type { CallAnswer } from '../peers/member-calls.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Replica } from '../replica/replica.ts'
-import { type AddressBook, hasAddresses } from './address-book.ts'
+import type { AddressBook } from './address-book.ts'
 
 /** How long a node is without a leader before it asks for one, milliseconds. */
 const LEADERLESS_MS = 5_000
@@ -35,7 +35,10 @@ export interface OwnMembershipOptions {
   readonly clock: Clock
   readonly config: NodeConfig
   readonly self: () => PeerIdentity
-  readonly replica: Pick<Replica, 'driver' | 'handOver' | 'member' | 'membership' | 'registered' | 'role'>
+  readonly replica: Pick<
+    Replica,
+    'driver' | 'handOver' | 'hasOlderRules' | 'member' | 'membership' | 'registered' | 'role'
+  >
   readonly mesh: Pick<Mesh, 'call'>
   readonly addresses: AddressBook
   /** Whether this node would raise the memory alarm as a voter. */
@@ -134,8 +137,8 @@ export class OwnMembership {
     if (listed === undefined && call !== 'address') return true
     if (addresses.hasMoved) return true
     if (membership === undefined) return isLeaderless
-    if (!hasAddresses(membership)) return false
     if (listed === undefined || isLeaderless) return isLeaderless
+    if (replica.hasOlderRules) return false
     const asksForOtherRole = call !== 'address' && (listed.joinsAs ?? call) !== call
     return replica.role.leader !== undefined && (listed.url !== config.advertise || asksForOtherRole)
   }
@@ -199,12 +202,7 @@ export class OwnMembership {
   }
 
   async #leave(): Promise<void> {
-    const { clock, config, replica, self } = this.#options
-    const isListed = () => isAmong(allMembers(replica.membership), this.#member)
-    if (isListed() && !hasAddresses(replica.membership)) {
-      const advice = `finalize the upgrade with 'meshmq cluster upgrade', or run 'meshmq cluster remove ${config.id}'`
-      throw new MeshError('Precondition', `a node cannot leave by itself yet: ${advice}`)
-    }
+    const { clock, replica, self } = this.#options
     if (self().url === undefined) {
       throw new MeshError('Precondition', 'a node without an address that others can dial cannot leave by itself')
     }

@@ -3,7 +3,7 @@
  * secret, with an HMAC over fresh nonces and both node ids. This defeats replay and reflection, and the secret is never
  * sent. Nodes with different cluster ids get no connection, even with the same secret: their logs would mix.
  *
- *     acceptor → dialer   { version, nonce, trims, calls }
+ *     acceptor → dialer   { version, nonce, calls }
  *     dialer → acceptor   { version, cluster, nonce, node, to, incarnation, bootId, clusterId | nil, joined, proof }
  *     acceptor → dialer   { node, incarnation, bootId, clusterId | nil, joined, proof }
  *
@@ -116,9 +116,9 @@ export class Acceptance {
     this.#options = options
   }
 
-  /** A dialer of release 0.7.0 trims its secret only if the challenge has `trims`. */
+  /** A dialer of 0.8.0 makes no call unless the challenge has `calls`. The flag goes after the release 0.9.0. */
   challenge(): Uint8Array {
-    return encode({ version: PEER_VERSION, nonce: this.#nonce, trims: true, calls: true })
+    return encode({ version: PEER_VERSION, nonce: this.#nonce, calls: true })
   }
 
   /** Checks the dialer's answer. Throws an Error that says what is wrong. */
@@ -171,10 +171,6 @@ export class Dialing {
       throw new Error(`peer version ${String(challenged.version)} is not ${PEER_VERSION}`)
     this.#nonces = [String(challenged.nonce), this.#nonce]
     const call = this.#call
-    if (call !== undefined && challenged.calls !== true)
-      throw new Error(
-        `the node runs ${PREVIOUS_RELEASE} or an older release: upgrade the cluster, and finalize the upgrade`,
-      )
     const own = proof(secret, 'dialer', cluster, this.#nonces, self, call === undefined ? this.#to : [call, self.url])
     const sent = { ...toWire(this.#options, self, this.#to), ...(call && { call }) }
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })

@@ -4,9 +4,9 @@ import type { MemberRequests } from '../../wire/model/management/services.ts'
 
 export type MemberQuery =
   | management.MemberQuery
-  /** Asks which of these streams the member's clients follow without a group. Since machine version 10. */
+  /** Asks which of these streams the member's clients follow without a group. */
   | { readonly kind: 'followed'; readonly streams: readonly number[] }
-  /** Asks for the recent requests to the patterns that contain the text. Since machine version 10. */
+  /** Asks for the recent requests to the patterns that contain the text. */
   | { readonly kind: 'requests'; readonly text: string }
 
 export interface MemberAnswers extends management.MemberAnswers {

@@ -7,7 +7,7 @@ import { type ErrorDetails, type Feedback, readErrorDetails, readFeedback } from
 import { encodeRows, isRows } from '../../wire/frames/rows.ts'
 import { readValue } from '../../wire/values/value-reader.ts'
 
-/** The fields of a request that a node of 0.7.0 does not send. They are then 0 or empty. */
+/** The fields that a request and the note that hands it over have in common. */
 interface RequestTerms {
   /** The listener that was picked. */
   readonly listener: number
@@ -33,7 +33,7 @@ export interface PeerRequest extends RequestTerms {
   readonly origin: string
   readonly topic: string
   readonly message: Uint8Array
-  /** The time until the requester gives up, or 0 if that is unknown. It is relative, since clocks may differ. */
+  /** The time until the requester gives up. It is relative, since clocks may differ. */
   readonly leftMs: number
 }
 
@@ -88,7 +88,7 @@ export interface WaitsNote extends RequestTerms {
   readonly isAddressed: boolean
 }
 
-/** A requester's feedback on its way to the responder. Since machine version 10. */
+/** A requester's feedback on its way to the responder. */
 export interface FeedbackNote {
   readonly type: 'feedback'
   readonly responder: number
@@ -136,7 +136,8 @@ export function encodeRequests(requests: readonly PeerRequest[]): Uint8Array {
 /** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeRequests(payload: Uint8Array): PeerRequest[] {
   return rows(payload).map((row) => {
-    const [requester, request, nonce, responder, topic, message, epoch, origin] = row
+    const [requester, request, nonce, responder, topic, message, epoch, origin, leftMs, listener, caller, windowBytes] =
+      row
     if (!(message instanceof Uint8Array)) throw new RangeError('a request without a message')
     return {
       requester: count(requester),
@@ -147,10 +148,10 @@ export function decodeRequests(payload: Uint8Array): PeerRequest[] {
       message,
       epoch: count(epoch),
       origin: text(origin),
-      leftMs: count(row[8] ?? 0),
-      listener: count(row[9] ?? 0),
-      caller: text(row[10] ?? ''),
-      windowBytes: count(row[11] ?? 0),
+      leftMs: count(leftMs),
+      listener: count(listener),
+      caller: text(caller),
+      windowBytes: count(windowBytes),
     }
   })
 }
@@ -240,7 +241,7 @@ export function decodeNotes(payload: Uint8Array): PeerNote[] {
     }
     if (type !== 'waits') throw new RangeError('a note of unknown type')
     const [, requester, request, nonce, topic, message, remainingMs, attempts, responder, node, ...terms] = row
-    const [origin = '', isAddressed, listener = 0, caller = '', windowBytes = 0] = terms
+    const [origin, isAddressed, listener, caller, windowBytes] = terms
     return {
       type,
       requester: count(requester),

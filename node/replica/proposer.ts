@@ -29,7 +29,7 @@ export interface ProposerOptions {
   readonly clock: Clock
   /** The wall clock of the cluster, which may go back. */
   readonly wallNow: () => number
-  /** Returns undefined while the clocks of no majority are known, or the machine version ignores them. */
+  /** Returns undefined while the clocks of no majority are known. */
   readonly clockBounds?: () => ClockBounds | undefined
   readonly group: number
   readonly driver: Pick<RaftDriver, 'propose' | 'canPropose'>

@@ -23,7 +23,6 @@ import {
   type StateMachine,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import { nextTurn, runInSlices } from '../base/time-slice.ts'
@@ -155,7 +154,7 @@ export class Replica implements StateMachine {
         (this.machine.memory.followsPop(frame) || this.machine.redis.hasRequeue(frame)) &&
         space.takeFromReserve(frame.length),
       machine: this.machine,
-      clockBounds: () => (this.machine.version >= featureVersions.downtime ? this.#clusterClock.bounds() : undefined),
+      clockBounds: () => this.#clusterClock.bounds(),
       onClockSetBack: (ms) =>
         config.logger.warn("the cluster's clock was set back: new messages get earlier timestamps than older ones", {
           seconds: Math.round(ms / 1_000),
@@ -218,8 +217,7 @@ export class Replica implements StateMachine {
       // A new cluster's machine version depends on what its members support. This node knows that from the peer
       // handshakes, because all members take part in the first election.
       bootstrapMachineVersion: () => this.#node.machineUpgrade.foundingVersion(memberIds),
-      bootstrapUrl: (id, version) =>
-        version >= featureVersions.addresses ? this.#node.addresses.toStore(id) : undefined,
+      bootstrapUrl: (id) => this.#node.addresses.toStore(id),
       tickMs: config.tickMs,
       tuning: {
         heartbeatTicks: Math.round(config.heartbeatMs / config.tickMs),

@@ -5,7 +5,6 @@
  * responder (requests.ts).
  */
 import type { Clock } from '../../raft/index.ts'
-import { featureVersions } from '../../wire/features.ts'
 import type { ReplyItem, RequestedItem } from '../../wire/frames/requests.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { entryIndexOf, type Machine } from '../machine/index.ts'
@@ -79,7 +78,6 @@ export class Responders {
     const { clock, gateway, machine, node, out, parked, peerTimeoutMs } = this.#options
     const session = gateway.session(note.responder)
     if (session?.socket.open) return session.feedback([note.token, ...note.feedback])
-    if (machine.version < featureVersions.requestFeedback) return
     const at = machine.sessions.get(note.responder)?.attachment
     if (at !== undefined && at.epoch > note.epoch && at.node !== node)
       out.feedback(at.node, { ...note, epoch: at.epoch })

@@ -66,7 +66,7 @@ export interface RaftOptions {
    * begins with the first version. While it returns `unknown`, this node does not win the first election.
    */
   readonly bootstrapMachineVersion?: () => number | undefined | 'unknown'
-  /** Returns the address of a member of a new cluster with this machine version. Default: entry 1 has no addresses. */
-  readonly bootstrapUrl?: (id: NodeId, machineVersion: number) => string | undefined
+  /** Returns the address of a member of a new cluster. Default: entry 1 has no addresses. */
+  readonly bootstrapUrl?: (id: NodeId) => string | undefined
   readonly tuning?: Partial<RaftTuning>
 }

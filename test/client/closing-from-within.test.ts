@@ -1,6 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { Message, Subscription } from '../../client/index.ts'
-import { FrameKind } from '../../wire/frame.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { encodeMessage } from '../../wire/message/message.ts'
 import { importFreshCopy } from '../support/fresh-copy.ts'
@@ -90,7 +89,7 @@ describe('a handler', () => {
       return 'done'
     })
     await clock.settle()
-    node.socket.say(FrameKind.requested, [['t', 'a', encodeMessage(1, undefined)]])
+    node.socket.requested([['t', 'a', encodeMessage(1, undefined)]])
     for (let i = 0; i < 5; i++) await clock.settle()
     expect(node.replies).toHaveLength(1)
   })

@@ -80,7 +80,7 @@ describe('draining', () => {
     await Promise.all(starting)
     node.socket.deliver(node.lastId - 1, 1, ['a', 'b'])
     node.socket.deliver(node.lastId, 1, ['a', 'b'])
-    node.socket.say(FrameKind.requested, [['t', 'b', encodeMessage(1, undefined)]])
+    node.socket.requested([['t', 'b', encodeMessage(1, undefined)]])
     await clock.settle()
     const draining = watched(client.drain({ timeoutMs: 400 }))
     await clock.advance(399)
@@ -95,7 +95,7 @@ describe('draining', () => {
     const responding = client.respond('b', () => new Promise(() => {}))
     await clock.settle()
     await responding
-    node.socket.say(FrameKind.requested, [['t', 'b', encodeMessage(1, undefined)]])
+    node.socket.requested([['t', 'b', encodeMessage(1, undefined)]])
     node.auto.confirm = false
     watched(client.publish('a', 1))
     const draining = watched(client.drain({ timeoutMs: 400 }))

@@ -75,7 +75,7 @@ describe('a client that does not read', () => {
 
   const unread: [string, (session: ClientSession) => void][] = [
     ['replies', (session) => session.replied([1, new Uint8Array(100)])],
-    ['requests', (session) => session.requested(['token', 'a', new Uint8Array(100)])],
+    ['requests', (session) => session.requested(['token', 'a', new Uint8Array(100), 1_000, 1, '', 0])],
     ['confirms', (session) => session.perform({ type: 'confirm', to, upTo: 1 })],
     ['outcomes', (session) => session.perform({ type: 'outcome', to, outcome: { sequence: 1 } })],
     ['notices', (session) => session.perform({ type: 'settled', to, notice: { tag: 1, stale: [] } })],
@@ -100,7 +100,7 @@ describe('the requests and replies of one event-loop turn', () => {
     const large = new Uint8Array(limits.smallMessageBytesMax)
     const small = new Uint8Array(1_000)
     for (let i = 0; i < 1_000; i++) {
-      session.requested([`${i}`, 'a', i % 100 === 0 ? large : small])
+      session.requested([`${i}`, 'a', i % 100 === 0 ? large : small, 1_000, 1, '', 0])
       session.replied([i, i % 100 === 0 ? large : small])
     }
     for (let i = 1_000; i < 3_000; i++) session.replied([i, null, 'Remote', 'x'.repeat(1_000)])

@@ -95,7 +95,6 @@ export function sessionOn(
   }
   return new ClientSession({ session, node, bootId: 1, epoch: 1 }, user, 0, socket, {
     access: new Access([]),
-    acceptsFeedback: true,
     clock: systemClock,
     group: 0,
     bufferBytesMax,

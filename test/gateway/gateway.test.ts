@@ -229,9 +229,8 @@ it.each([
   { hello: { release: PREVIOUS_RELEASE }, isServed: true },
   { hello: { release: '0.10.0' }, isServed: true },
   { hello: { release: '1.0.0' }, isServed: true },
-  { hello: { release: undefined as never, acceptsUnlessStarted: true }, isServed: true },
-  { hello: { release: undefined as never, acceptsRemoved: true }, isServed: false },
-  { hello: { release: '0.6.0', acceptsUnlessStarted: true }, isServed: false },
+  { hello: { release: undefined as never }, isServed: false },
+  { hello: { release: '0.6.0' }, isServed: false },
   { hello: { release: 'newest' }, isServed: false },
 ])('a gateway serves no client that is older than the previous release: %j', async ({ hello, isServed }) => {
   const scene = new Scene()
@@ -329,7 +328,7 @@ describe('a gateway that drains', () => {
     const scene = new Scene()
     const client = await scene.attached()
     const session = scene.gateway.session(client.session)!
-    session.requested(['t', 'a', Uint8Array.of(1)])
+    session.requested(['t', 'a', Uint8Array.of(1), 1_000, 1, '', 0])
     session.replied([1, Uint8Array.of(2)])
     scene.perform(moveAway(scene, client.session))
     await turn()

@@ -10,7 +10,7 @@ import { startWithProvider } from './node-with-provider.ts'
 const LONG = { publishTimeoutMs: 600_000, requestTimeoutMs: 600_000 }
 const rights = { publish: ['#'], subscribe: ['#'], queues: ['#'] }
 
-/** The client never learns of its quotas, like one of 0.7.0. */
+/** The client never learns of its quotas, so it does not pace itself. */
 const unpaced =
   (open: OpenSocket): OpenSocket =>
   (url, handlers) =>

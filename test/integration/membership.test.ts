@@ -128,34 +128,6 @@ describe('an operator', () => {
   })
 })
 
-describe('a node that does not know the address of a member', () => {
-  it('before the upgrade is finalized lists the member without one, and warns, but serves clients', async () => {
-    const mesh = closeAfterTest(await LoopbackMesh.startWithSpares({ ...quick, machineVersionMax: 9 }, 3, 1))
-    await mesh.startNode('n4')
-    const leads = await agreedLeader(mesh.urls.slice(0, 3))
-    await eventually(async () => (await statusOf(mesh.url(leads))).members.at(-1)?.connected)
-    expect(await change(mesh, 'add', { id: 'n4' }, mesh.url(leads))).toMatchObject({ status: 200 })
-
-    // A member that runs would tell its address when it dials in.
-    await mesh.stopNode('n4')
-    await mesh.stopNode('n1')
-    const warnings: unknown[] = []
-    const none = () => {}
-    const logger = { debug: none, info: none, error: none, warn: (...logged: unknown[]) => void warnings.push(logged) }
-    const cluster = Object.fromEntries(mesh.ids.slice(0, 3).map((id) => [id, mesh.url(id)]))
-    await mesh.startNode('n1', { cluster, logger })
-    await mesh.ready()
-    const { members } = await statusOf(mesh.url('n1'))
-    expect(members.at(-1)).toEqual({ id: 'n4', connected: false, down: false, role: 'learner' })
-    expect(members.filter(({ url }) => url !== undefined)).toHaveLength(3)
-    const answer = await get(mesh.url('n1'), '/readyz')
-    const warning = expect.stringContaining('no address of n4')
-    expect([answer.status, await answer.json()]).toEqual([200, { status: 'ok', warnings: [warning] }])
-    const expected = ['this node knows no address of some members', { members: ['n4'] }]
-    await eventually(() => warnings.some((logged) => JSON.stringify(logged) === JSON.stringify(expected)))
-  })
-})
-
 describe('a leader that stops gracefully', () => {
   it('hands over first, so that the next leader needs only one term and no election timeout', async () => {
     const mesh = closeAfterTest(await LoopbackMesh.start({ heartbeatMs: 100, electionTimeoutMs: 4_000 }))

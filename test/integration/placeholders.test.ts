@@ -340,15 +340,6 @@ it.each([undefined, null, {}])('refuses to watch the job %j', async (id) => {
   ).rejects.toMatchObject(refusal)
 })
 
-it("shows the previous release's braces as literal before the upgrade is finalized", async () => {
-  const mesh = closeAfterTest(await LoopbackMesh.start({ tokens: ['master'], machineVersionMax: 9 }, 1))
-  const root = await mesh.client('n1', { token: 'master', logger: false })
-  const patterns = (pattern: string) => ({ rights: { write: [pattern] }, denied: { read: [pattern] } })
-  await RawClient.of(root).command({ type: 'setUser', user: 'legacy', ...patterns('a.{{sub}}') })
-  const escaped = [patterns('a.{{{{sub}}')]
-  expect([await root.admin.users(), (await root.admin.exportDefinitions()).users]).toMatchObject([escaped, escaped])
-})
-
 it('lets a customer watch only its own store', async () => {
   const { root, logIn } = await start()
   await root.admin.setUser('customer', { rights: { read: ['carts.{{sub}}'] } })

@@ -349,30 +349,13 @@ describe('an address', () => {
       expect(moved.flatMap(({ core }) => core!.mesh.peerIds)).not.toContain(stayed.id)
       expect(cluster.nodes.map((node) => scene.urlOf(node))).toEqual([...moved.map(({ url }) => url), undefined])
     }
+    expect(moved[0]!.core!.report.ready().warnings).toContainEqual(
+      expect.stringContaining(`no address of ${stayed.id}`),
+    )
     await scene.stop(stayed)
     stayed.membership = { join: [moved[0]!.url] }
     stayed.start()
     await cluster.until(() => scene.urlOf(stayed) === stayed.url && stayed.core!.replica.ready)
-  })
-
-  it('is stored when the upgrade is finalized, and until then no node joins or leaves by itself', async () => {
-    const scene = await Scene.start({ isHeldBack: true })
-    const { cluster } = scene
-    const old = [...cluster.nodes]
-    const node = scene.startJoiner()
-    await scene.refused(node, /finalize the upgrade/)
-    await expect(scene.leave(old[0]!)).rejects.toThrow('finalize the upgrade')
-    const add = { what: 'add', id: 'n4', url: node.url, promote: false, timeoutMs: 5_000 } as const
-    await expect(cluster.operate(add)).rejects.toThrow('finalize the upgrade')
-    expect(old.map((each) => scene.urlOf(each))).toEqual([undefined, undefined, undefined])
-    for (const each of old) {
-      await scene.stop(each)
-      each.release = 'present'
-      await cluster.restart(old)
-    }
-    await cluster.pass(1_000)
-    await cluster.operate({ what: 'upgrade', timeoutMs: 5_000 })
-    await cluster.until(() => cluster.nodes.every((each) => scene.urlOf(each) === each.url))
   })
 })
 

@@ -171,8 +171,8 @@ describe('white space around a secret', () => {
   ])('is ignored between nodes: %j and %j', (one, other) => {
     shake(withSecret(n1, one), withSecret(n2, other))
   })
+})
 
-  it('is trimmed by a dialer of the previous release, which the challenge tells to', () => {
-    expect(decode(new Acceptance(n2).challenge())).toMatchObject({ trims: true })
-  })
+it('The challenge has the flag without which a dialer of 0.8.0 makes no call', () => {
+  expect(decode(new Acceptance(n2).challenge())).toMatchObject({ calls: true })
 })

@@ -95,8 +95,7 @@ export class Purger extends Actor {
   #repeat(purge: Purge): void {
     const next = () => this.after(this.random.exponential(200), () => this.#repeat(purge))
     if (!this.shared.isBusy) return void purge.operator.close().catch(() => {})
-    if (this.shared.isUpgraded()) this.follow(checkPurge(purge), next, next)
-    else next()
+    this.follow(checkPurge(purge), next, next)
   }
 }
 

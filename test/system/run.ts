@@ -154,8 +154,7 @@ class Run {
       this.#nemesis.raised(this.#nodes.find(({ id }) => id === leader)!)
     })
     this.#pending = new Pending(scheduler)
-    this.#side =
-      guest === undefined && extension === undefined ? (servicesOf(seed, swarm) ?? customersOf(seed)) : undefined
+    this.#side = guest === undefined && extension === undefined ? (servicesOf(seed) ?? customersOf(seed)) : undefined
     const world: World = {
       ids,
       installations,

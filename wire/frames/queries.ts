@@ -146,11 +146,10 @@ export interface QueryTypes {
   dryRun: [DryRunFields, DryRunResult]
   /**
    * Lists the users. A caller that needs only the answer's flag `isOpen` sets `omitsUsers`, and gets an empty list.
-   * Without `hasPlaceholders`, which machine version 10 sets, all braces in patterns are literal.
    */
   users: [
     { readonly omitsUsers?: boolean },
-    { readonly users: UserInfo[]; readonly isOpen: boolean; readonly hasPlaceholders?: boolean },
+    { readonly users: UserInfo[]; readonly isOpen: boolean; readonly hasPlaceholders: true },
   ]
   /** The quota usage of the user `name`, by default of the session's user. */
   usage: [NoFields, UserUsage]
@@ -743,7 +742,7 @@ export interface QueuePage {
   readonly total: number
   /** The queues on this page, in the requested order. */
   readonly queues: readonly QueueRow[]
-  /** The messages in the queues on all pages. Absent if no queue matches, and from nodes of release 0.7.0. */
+  /** The messages in the queues on all pages. Absent if no queue matches. */
   readonly messages?: Readonly<Record<'ready' | 'unsettled' | 'delayed' | 'blocked', number>>
 }
 

@@ -58,19 +58,19 @@ export function readFeedback(columns: readonly unknown[]): Feedback {
   return [Object.values(Ending).find((each) => each === ending) ?? Ending.aborted]
 }
 
-/** A request as the node sends it to a responder. A node of 0.7.0 sends only the first three columns. */
+/** A request as the node sends it to a responder. */
 export type RequestedItem = readonly [
   /** Opaque. The reply repeats it. */
   token: string,
   topic: string,
   message: Uint8Array,
-  /** The time until the requester gives up, or 0 if that is unknown. */
-  leftMs?: number,
-  /** The listener that the node has picked, or 0 for any that matches. */
-  listener?: number,
+  /** The time until the requester gives up. */
+  leftMs: number,
+  /** The listener that the node has picked. */
+  listener: number,
   /** The `Caller` as JSON, or empty. */
-  caller?: string,
-  windowBytes?: number,
+  caller: string,
+  windowBytes: number,
 ]
 
 /** Who has sent a request, as its node has authenticated it. */

@@ -90,8 +90,6 @@ export interface QueuedMessage extends PeekedMessage {
 
 /** One page of messages, in the answer to the query `list` or `locate`. */
 export interface MessagePage {
-  /** True if the node has applied the query's option `descending`. The SDK of 0.7.0 needs it. */
-  readonly isNewestFirst?: true
   readonly messages: readonly QueuedMessage[]
   /** The cursor to pass as `after` for the next page. Absent on the last page. Other pages may be short, or empty. */
   readonly next?: string

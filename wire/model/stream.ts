@@ -137,8 +137,6 @@ export interface StreamInfo {
   readonly offsetsAtTime?: readonly number[]
   /** The cluster's most recent Raft terms, oldest first. Present only if the query asks for them with `terms`. */
   readonly terms?: readonly TermSpan[]
-  /** The machine version in effect. Present only if the query sets `terms`. Link runners of 0.7.0 need it. */
-  readonly machineVersion?: number
 }
 
 /** The offsets at which a stream group begins to read, when it is created or moved. */

@@ -6,7 +6,6 @@ import type { LimitName } from '../../../wire/model/cluster-limits.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import type { VirtualHostMetadata } from '../../../wire/model/management/metadata.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
-import { patternsWithBraces } from '../../../wire/model/permissions/placeholders.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions/types.ts'
 import type { Policy } from '../../../wire/model/policies/policy.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
@@ -23,7 +22,6 @@ import type { CallOptions } from '../../base/abort.ts'
 import type { Session } from '../../session.ts'
 import { declarationOf } from '../../stream/declaration.ts'
 import { type Retention, retentionOf } from '../../stream/stats.ts'
-import { listUsers } from '../users.ts'
 
 /**
  * The configuration of a cluster, without messages: the result of `exportDefinitions`, and the input of
@@ -256,25 +254,10 @@ export async function readCluster(session: Session, signal: AbortSignal | undefi
     ...(exchanges.length > 0 && { exchanges }),
     settings: settings.map(withSortedSettings),
     ...(policies && { policies }),
-    users: await withListedPatterns(session, users, signal),
+    users,
     ...(schedules.length > 0 && { schedules }),
   }
   return { definitions, lists, defaults, orphaned, forbidden }
-}
-
-/** Before an upgrade is finalized, only `listUsers` can tell literal braces from placeholders. */
-async function withListedPatterns(
-  session: Session,
-  users: NonNullable<Part['users']>,
-  signal: AbortSignal | undefined,
-): Promise<NonNullable<Part['users']>> {
-  const hasBraces = (user: (typeof users)[number]) => patternsWithBraces(user).length > 0
-  if (!users.some(hasBraces)) return users
-  const listed = new Map((await listUsers(session, { signal })).map((each) => [each.user, each]))
-  return users.flatMap((user) => {
-    const now = listed.get(user.user)
-    return now === undefined ? [] : { ...user, rights: now.rights, ...(now.denied && { denied: now.denied }) }
-  })
 }
 
 /** AMQP's streams are known by their `amqp`. */

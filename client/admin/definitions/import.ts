@@ -5,7 +5,6 @@
  */
 
 import { MeshError } from '../../../wire/errors.ts'
-import { featureVersions } from '../../../wire/features.ts'
 import { type ControlCommand, isRemoval } from '../../../wire/frames/control.ts'
 import type { QueryRequest } from '../../../wire/frames/queries.ts'
 import { defaultOf, type LimitName } from '../../../wire/model/cluster-limits.ts'
@@ -18,9 +17,8 @@ import type { Settings } from '../../base/connect-options.ts'
 import { defined } from '../../base/options.ts'
 import { untilSettingsApply } from '../../queue/setting-checks.ts'
 import { checkCron } from '../../schedule/check-cron.ts'
-import { untilPausesApply } from '../../schedule/schedules.ts'
 import type { Session } from '../../session.ts'
-import { preventLockout, untilUsersApply } from '../users.ts'
+import { preventLockout } from '../users.ts'
 import { withClosedHosts } from './closed-hosts.ts'
 import {
   type Definitions,
@@ -113,8 +111,6 @@ async function prepare(
   if (first !== undefined) await preventLockout(session, withTrustMap(first), signal)
   const names = [...(given.queues ?? []), ...(given.settings ?? [])].flatMap((each) => Object.keys(each.settings ?? {}))
   await untilSettingsApply(session, [...new Set(names)], settings.publishTimeoutMs, signal)
-  if (given.schedules?.some(({ paused }) => paused)) await untilPausesApply(session, settings.publishTimeoutMs, signal)
-  await untilUsersApply(session, given.users?.map(withTrustMap) ?? [], settings.publishTimeoutMs, signal)
   // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined
@@ -127,8 +123,7 @@ async function prepare(
   const wantsPlan =
     isExact || onPlan || namesStrategy(given) || (importer?.logins !== undefined && !isDryRun && !skipsPlan)
   const cluster = wantsPlan ? await readCluster(session, signal).catch(optionalUnless(isExact)) : undefined
-  const hasStrategies = session.machineVersion.isInForce(featureVersions.deadLetterStrategies)
-  const chosen = withoutUnchosen(given, cluster?.definitions, hasStrategies)
+  const chosen = withoutUnchosen(given, cluster?.definitions)
   const wanted = cluster ? withClosedHosts(chosen, cluster.definitions, prune) : chosen
   const plan = cluster && planImport(wanted, cluster, prune, importer ?? { user: '' })
   if (plan !== undefined) {

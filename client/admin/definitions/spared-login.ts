@@ -13,15 +13,14 @@ export type Importer = Pick<DryRunResult, 'user' | 'logins'>
 export function spareLogin(
   wanted: Definitions,
   present: User,
-  { logins }: Importer,
+  { logins = [] }: Importer,
 ): [Definitions, DefinitionChange[]] {
-  // A node of release 0.7.0 does not name the login, so any credential may be the present one.
-  const isInUse = (credential: string) => logins?.includes(credential) ?? true
+  const isInUse = (credential: string) => logins.includes(credential)
   const { user: name, trust: rules = [] } = present
   const listed = wanted.users?.find(({ user }) => user === name)
   const item = listed ?? withoutOtherCredentials(present, isInUse)
   const { trust = [], rights } = item
-  const keepsLogin = logins !== undefined && trust.some(isInUse)
+  const keepsLogin = trust.some(isInUse)
   const spared = keepsLogin ? [] : rules.filter((rule) => isInUse(rule) && !trust.includes(rule))
   const sparesAdmin = present.rights?.admin === true && rights?.admin === undefined
   const kept = (kind: DefinitionChange['kind'], field: string, value: unknown): DefinitionChange => ({

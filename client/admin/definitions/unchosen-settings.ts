@@ -13,31 +13,21 @@ export function namesStrategy({ queues = [] }: Definitions): boolean {
   return queues.some(({ settings }) => (settings as StoredQueueSettings | undefined)?.amqp?.[STRATEGY] !== undefined)
 }
 
-/** `hasStrategies` tells whether the cluster's machine version knows dead-letter strategies. */
-export function withoutUnchosen(
-  file: Definitions,
-  cluster: Definitions | undefined,
-  hasStrategies: boolean,
-): Definitions {
+export function withoutUnchosen(file: Definitions, cluster: Definitions | undefined): Definitions {
   const existing = new Map(cluster?.queues?.map(({ queue, settings }) => [queue, settings]))
   const queues = file.queues?.map((each) => {
-    const settings = each.settings && chosenOf(each.queue, each.settings, hasStrategies, existing.get(each.queue))
+    const settings = each.settings && chosenOf(each.queue, each.settings, existing.get(each.queue))
     return settings === undefined ? each : { ...each, settings }
   })
   return queues === undefined ? file : { ...file, queues }
 }
 
-function chosenOf(
-  queue: string,
-  wanted: StoredQueueSettings,
-  hasStrategies: boolean,
-  present: StoredQueueSettings = {},
-): StoredQueueSettings {
+function chosenOf(queue: string, wanted: StoredQueueSettings, present: StoredQueueSettings = {}): StoredQueueSettings {
   const { ttlMs, ...others } = wanted
   // Every export of the releases up to 0.7.0 has this TTL, which would delete failed messages.
   if (queue === DEAD_LETTERS && ttlMs === defaults.deadLetterTtlMs && present.ttlMs !== ttlMs) return others
   if (!wanted.amqp || present.amqp === undefined) return wanted
-  if (hasStrategies && wanted.amqp[STRATEGY] !== undefined) return wanted
+  if (wanted.amqp[STRATEGY] !== undefined) return wanted
   const { [STRATEGY]: _, ...rest } = wanted.amqp
   const strategy = present.amqp[STRATEGY]
   return { ...wanted, amqp: strategy === undefined ? rest : { ...rest, [STRATEGY]: strategy } }

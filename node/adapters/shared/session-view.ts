@@ -77,8 +77,6 @@ export interface SessionView {
    * an adapter may answer an empty poll from the replica, after `cluster.catchUp`.
    */
   needsRenewal(queue: string): boolean | undefined
-  /** Whether a Redis client is blocked in a pop of the queue. */
-  hasBlockedPops(queue: string): boolean
   /** The queues that are not exclusive, and whose names begin with the prefix. */
   sharedQueueNames(prefix: string): Promise<string[]>
   /** Whether the queue receives the dead letters of other queues. `deadLetterSources` returns those queues' names. */

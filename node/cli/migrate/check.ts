@@ -113,7 +113,7 @@ export async function check(
     problems.push(`${counts.expiringFields} fields of hashes have a TTL, which ${destination.product} does not support`)
   if (counts.deletedPending > 0)
     warnings.push(`${counts.deletedPending} pending entries are not copied, since their messages were deleted`)
-  if (destination.isMeshmq && destination.hasResidentGroups && selected.unconvertible.length > 0)
+  if (destination.isMeshmq && selected.unconvertible.length > 0)
     warnings.push(
       `scripts cannot use ${selected.unconvertible.length} streams, such as ${selected.unconvertible[0]}, while they have more than ${fixedLimits.convertedPendingMax} pending entries: if they need to, run 'meshmq redis set-prefixes' before the copy`,
     )

@@ -57,11 +57,6 @@ export class Server {
     return JSON.parse(this.info.resident_prefixes ?? '[]')
   }
 
-  /** Whether streams in memory can have consumer groups, as all streams of Redis can. */
-  get hasResidentGroups(): boolean {
-    return !this.isMeshmq || this.info.resident_groups === '1'
-  }
-
   /** How often each command was called, by its name in lower case. Redis 7 also names subcommands, as in `client|id`. */
   get calls(): Record<string, number> {
     const calls: Record<string, number> = {}

@@ -185,7 +185,7 @@ async function measure(
   const { name, type } = key
   const { framework, form } = await classify(database, key)
   const counts = { ...NO_COUNTS, bytes: name.length }
-  let [rows, strings, largest, widest, hasLongLabel, needsGroup] = [0, 0, 0, 0, false, key.hasGroups]
+  let [rows, strings, largest, widest, hasLongLabel] = [0, 0, 0, 0, false]
   let [longestString, labelBytes] = [name.length, 0]
   await readPages(database, key, (parts) => {
     for (const part of parts) {
@@ -196,7 +196,6 @@ async function measure(
         hasLongLabel ||= [part.group, ...part.consumers].some((label) => lengthOfName(label, 0) !== 'short')
       }
       // Only a group can create a stream that has never had an entry.
-      if (part.kind === 'lastId') needsGroup ||= part.id === '0-0'
       if (part.kind === 'pending') {
         counts.redisPendingEntries += part.entries.length
         counts.deletedPending += part.deleted
@@ -235,8 +234,6 @@ async function measure(
   let problem = problemOf(key, largest, isResident)
   if (nameLength === 'too long') problem = `has a name of more than 8 KiB (${ESCAPES})`
   else if (hasLongLabel) problem = `has a group or a consumer whose name ${EXCEEDS}`
-  else if (needsGroup && hasResidentName && !target.server.hasResidentGroups)
-    problem = `needs consumer groups, but its name ${nameLength === 'long' ? EXCEEDS : 'has an in-memory prefix'}`
   else if (widest > ENTRY_STRINGS_MAX) problem = `has an entry with more than ${ENTRY_STRINGS_MAX >> 1} fields`
   else if (counts.queuedMessages > limits.queueMessagesMax)
     problem = `has more than ${limits.queueMessagesMax} elements`

@@ -31,7 +31,7 @@ export async function listMessages(
       'Precondition',
       `the messages of the group '${name}' cannot be listed newest first: read its stream`,
     )
-  const [kind, order] = descending ? (['newest', { isNewestFirst: true }] as const) : [state]
+  const kind = descending ? 'newest' : state
   if (unread !== undefined && isUnreadCursor(after)) return await listUnread(source, unread, [], most, after)
   const cursor = after === undefined ? undefined : (readCursor(after, kind, 4) as unknown as ListCursor)
   // Ask for one message more than the page holds, to find out whether there is another page.
@@ -42,9 +42,9 @@ export async function listMessages(
   const listed = await runInSlices(clock, listing)
   const copies = listed.slice(0, most).map(({ copy }) => copy)
   const { messages, read } = await readCopies(source, name, copies, true)
-  if (read < listed.length) return { ...order, messages, next: cursorText(kind, listed[read - 1]!.cursor) }
+  if (read < listed.length) return { messages, next: cursorText(kind, listed[read - 1]!.cursor) }
   const rest = unread && (await listUnread(source, unread, messages, most))
-  return { ...order, ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
+  return { ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
 }
 
 /** Undefined if the queue is not a group, or if a dead-letter filter is set: no unread message is a dead letter. */

@@ -95,8 +95,6 @@ beforeAll(async () => {
   await raw.sendBatch(batch, 60_000)
   writer = new Redis({ host: '127.0.0.1', port: node.adapterPorts.redis!, password: 'master' })
   await writer.xgroup('CREATE', 'shop.events', 'readers', '0')
-  writer.blpop('shop.failed', 0).catch(() => {})
-  await eventually(() => probes.hasBlockedPops(view))
   binding = view.bindingsFrom('shop.topic')![0]!
   streamId = view.streamMetadata('shop.events')!.id
   cursor = { identity: (await view.streamInfo('shop.events')).identity, offsets: [0], waitMs: 0 }
@@ -176,7 +174,6 @@ const probes: Record<ViewMember, (view: SessionView) => boolean | Promise<boolea
   nextPopped: (view) => view.nextPopped('shop.list', 'left') !== undefined,
   feedsOthers: (view) => view.feedsOthers('shop.events') !== undefined,
   unread: (view) => view.unread('shop.events', 'readers') !== undefined,
-  hasBlockedPops: (view) => view.hasBlockedPops('shop.failed'),
   useOfStream: async (view) => (await view.useOfStream('shop.events')) !== undefined,
   needsOf: (view) =>
     view.needsOf({ operations: [{ type: 'range', name: 'shop.events', from: '5-0', to: '6-0', max: 1 }] }).length > 0,
@@ -188,7 +185,7 @@ const READING =
 
 function servedBy(member: ViewMember): UserName[] {
   if (member.startsWith('transaction')) return ['operator']
-  if (/^(hasBlockedPops|useOfStream)/.test(member)) return ['configure', 'operator']
+  if (member === 'useOfStream') return ['configure', 'operator']
   if (member === 'targetProtocol') return ['write', 'publish']
   if (member.startsWith('consumerGroup')) return ['queues', 'read', 'configure']
   if (/^(exchange|bindings)/.test(member)) return [...SEEING, 'publish']

@@ -13,9 +13,9 @@ it('Operators set, unset and list overrides of queue settings', async () => {
   await clock.settle()
   await Promise.all(calls)
   expect(node.controls.map(({ command }) => command)).toEqual([
-    { type: 'overrideSettings', queues: 'orders.*', settings: { visibilityTimeoutMs: 5_000 } },
-    { type: 'overrideSettings', queues: 'orders.*', settings: { visibilityTimeoutMs: null } },
-    { type: 'overrideSettings', queues: 'orders.*', settings: null },
+    { type: 'overrideSettings', queues: 'orders.*', settings: { visibilityTimeoutMs: 5_000 }, deadlineMs: 30_000 },
+    { type: 'overrideSettings', queues: 'orders.*', settings: { visibilityTimeoutMs: null }, deadlineMs: 30_000 },
+    { type: 'overrideSettings', queues: 'orders.*', settings: null, deadlineMs: 30_000 },
   ])
   const listed = watched(client.admin.queueOverrides())
   await clock.settle()

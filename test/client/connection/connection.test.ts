@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { type ConnectOptions, connectWith, MeshError, type Status } from '../../../client/index.ts'
-import { CLIENT_FRAME_BYTES_MAX } from '../../../wire/frames/session.ts'
 import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import { RELEASE } from '../../../wire/release.ts'
 import { ManualClock } from '../support/manual-clock.ts'
@@ -66,9 +65,6 @@ describe('connect', () => {
         connection: 1,
         name: 'billing',
         token: 'secret',
-        acceptsRemoved: true,
-        acceptsUnlessStarted: true,
-        frameBytesMax: CLIENT_FRAME_BYTES_MAX,
       },
     ])
   })

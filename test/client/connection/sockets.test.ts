@@ -159,6 +159,7 @@ const welcome: Welcome = {
   consumers: [],
   heartbeatMs: 5_000,
   machineVersion: MACHINE_VERSION,
+  clockMs: 0,
 }
 
 /** Sends each client a welcome, and confirms nothing. */

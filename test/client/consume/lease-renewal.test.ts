@@ -58,9 +58,9 @@ describe('messages with autoExtend off', () => {
 })
 
 describe('a lease that the application has chosen', () => {
-  async function delivered(count: number, options: SubscribeOptions, machineVersion = 10) {
+  async function delivered(count: number, options: SubscribeOptions) {
     const { node, clock, client } = await connected({}, (node) => {
-      node.welcomeFields = { machineVersion, heartbeatMs: 5_000 }
+      node.welcomeFields = { heartbeatMs: 5_000 }
     })
     /** For each call of the handler, the items of each frame that was sent before. */
     const sent: string[][] = []
@@ -86,11 +86,10 @@ describe('a lease that the application has chosen', () => {
   })
 
   it.each([
-    ['by default', {}, 10],
-    ['if it ends before the node would disconnect the client', { visibilityTimeoutMs: 10_000 }, 10],
-    ['before the upgrade is finalized', { visibilityTimeoutMs: 60_000 }, 9],
-  ])('is not claimed %s', async (_, options, machineVersion) => {
-    expect((await delivered(1, options, machineVersion)).sent).toEqual([[]])
+    ['by default', {}],
+    ['if it ends before the node would disconnect the client', { visibilityTimeoutMs: 10_000 }],
+  ])('is not claimed %s', async (_, options) => {
+    expect((await delivered(1, options)).sent).toEqual([[]])
   })
 
   it('is renewed before the handler runs, if the message has waited', async () => {

@@ -124,7 +124,7 @@ describe('a topic with a schema', () => {
       const responding = client.respond(orders, ({ body }) => body.items.length)
       await clock.settle()
       const responder = await responding
-      node.socket.say(FrameKind.requested, [
+      node.socket.requested([
         ['a', 'orders.created', encodeMessage(bad, undefined)],
         ['b', 'orders.created', encodeMessage(good, undefined)],
       ])

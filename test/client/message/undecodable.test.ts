@@ -82,7 +82,7 @@ describe('a message that cannot be decoded', () => {
     const responding = client.respond('t', () => ++calls)
     await clock.settle()
     await responding
-    node.socket.say(FrameKind.requested, [['token', 't', corrupt[0]!]])
+    node.socket.requested([['token', 't', corrupt[0]!]])
     const asked = watched(client.request('t', 1))
     await clock.settle()
     expect(node.replies).toEqual([['token', null, 'the request cannot be decoded: the value is cut short']])

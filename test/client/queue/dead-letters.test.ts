@@ -28,7 +28,13 @@ async function redriving(options: { signal?: AbortSignal } = {}) {
 
 it('A redrive reports its progress, and resolves with the number of moved messages when the cluster is done', async () => {
   const { node, clock, filter, progress, redriving: call, reportProgress } = await redriving()
-  expect(node.controls[0]!.command).toEqual({ type: 'redrive', queue: 'dead', ...filter, mayStop: true })
+  expect(node.controls[0]!.command).toEqual({
+    type: 'redrive',
+    queue: 'dead',
+    ...filter,
+    mayStop: true,
+    deadlineMs: 30_000,
+  })
   await reportProgress({ redrive: 6, moved: 99, isDone: true }, { redrive: 7, moved: 3, isDone: false })
   await clock.advance(1_000)
   await reportProgress({ redrive: 7, moved: 3, isDone: false })
@@ -50,6 +56,7 @@ it('A move of messages is followed in the same way', async () => {
   await clock.settle()
   expect(node.controls[0]!.command).toEqual({
     type: 'move',
+    deadlineMs: 30_000,
     queue: 'billing',
     to: 'parking',
     max: 10,
@@ -141,7 +148,7 @@ it('The rules for failures are settings of the queue, and null unsets one', asyn
   expect(node.controls.map(({ command }) => command)).toEqual([
     { type: 'configureQueue', queue: 'mails', settings },
     { type: 'configureQueue', queue: 'mails', settings: { retry: null } },
-    { type: 'overrideSettings', queues: 'mails', settings: { maxAttempts: null } },
+    { type: 'overrideSettings', queues: 'mails', settings: { maxAttempts: null }, deadlineMs: 30_000 },
   ])
   const wrong = client.queue('mails').declare({ retry: { initialMs: '5 s' as unknown as number } })
   await expect(wrong).rejects.toThrow('retry.initialMs must be a whole number')

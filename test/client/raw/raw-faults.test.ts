@@ -10,6 +10,9 @@ import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { settlesOf } from '../support/consuming.ts'
 import { connected, lose, reopen } from '../support/scene.ts'
 
+/** A claim only says that the consumer has got a delivery. */
+const withoutClaims = (settles: number[][]) => settles.filter(([outcome]) => outcome !== SettleOutcome.claimed)
+
 async function scene() {
   const all = await connected()
   const held: RawDelivery[] = []
@@ -40,7 +43,7 @@ it("an adapter is notified when its consumer's session is lost, with all deliver
   held[0]!.forwarded.end(accepted)
   await expect(held[1]!.forwarded.settle(accepted)).rejects.toMatchObject({ code: 'SessionLost' })
   await consumer.close()
-  expect(settlesOf(node)).toEqual([])
+  expect(withoutClaims(settlesOf(node))).toEqual([])
 })
 
 it('the deliveries of an adapter stay in flight while its client moves to another node', async () => {
@@ -53,7 +56,7 @@ it('the deliveries of an adapter stay in flight while its client moves to anothe
   expect(errors).toEqual([])
   held[0]!.forwarded.end(accepted)
   await clock.settle()
-  expect(settlesOf(node)).toContainEqual([SettleOutcome.accepted, 1, 1])
+  expect(withoutClaims(settlesOf(node))).toContainEqual([SettleOutcome.accepted, 1, 1])
 })
 
 it('a message that arrives after its consumer was cancelled is requeued', async () => {
@@ -64,7 +67,7 @@ it('a message that arrives after its consumer was cancelled is requeued', async 
   node.socket.deliver(lastId, 3, ['late'])
   await clock.settle()
   expect(held).toHaveLength(2)
-  expect(settlesOf(node)).toEqual([[SettleOutcome.postponed, 3, 1]])
+  expect(withoutClaims(settlesOf(node))).toEqual([[SettleOutcome.postponed, 3, 1]])
 })
 
 it.for(['batch', 'pipeline'])('the error at the deadline of a %s calls it that', async (kind) => {

@@ -92,11 +92,11 @@ it('a reply does not wait for other events, unless another request is being answ
   await clock.settle()
   await responding
   // The first request after a pause waits for one turn.
-  node.socket.say(FrameKind.requested, [['first', 'quick', encodeMessage(0, undefined)]])
+  node.socket.requested([['first', 'quick', encodeMessage(0, undefined)]])
   await clock.settle()
   expect(sent.splice(0)).toEqual([1])
   for (const [i, topic] of ['quick', 'slow', 'quick', 'quick'].entries()) {
-    node.socket.say(FrameKind.requested, [[`t${i}`, topic, encodeMessage(i, undefined)]])
+    node.socket.requested([[`t${i}`, topic, encodeMessage(i, undefined)]])
     await Promise.resolve()
   }
   expect(sent).toEqual([1])

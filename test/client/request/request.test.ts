@@ -234,8 +234,8 @@ describe('a queue', () => {
     expect(node.controls.map(({ command }) => command)).toEqual([
       { type: 'configureQueue', queue: 'q', settings: { durable: false } },
       { type: 'bind', queue: 'q', pattern: 'a.*', mergesDefaults: true },
-      { type: 'unbind', queue: 'q', pattern: 'a.*' },
-      { type: 'deleteQueue', queue: 'q' },
+      { type: 'unbind', queue: 'q', pattern: 'a.*', deadlineMs: 30_000 },
+      { type: 'deleteQueue', queue: 'q', deadlineMs: 30_000 },
     ])
     await expect(client.queue('a.*').declare()).rejects.toMatchObject({ code: 'Validation' })
     await expect(queue.bind('a..b')).rejects.toMatchObject({ code: 'Validation' })

@@ -25,7 +25,7 @@ describe('a responder', () => {
     await clock.settle()
     await responding
     expect(node.controls[0]!.command).toEqual({ type: 'listen', pattern: 'price.*' })
-    node.socket.say(FrameKind.requested, [
+    node.socket.requested([
       ['t1', 'price.quote', bytesOf(1)],
       ['t2', 'price.quote', bytesOf(2)],
     ])
@@ -45,7 +45,7 @@ describe('a responder', () => {
     const responding = client.respond('a', handler)
     await clock.settle()
     await responding
-    node.socket.say(FrameKind.requested, [['t', 'a', bytesOf(1)]])
+    node.socket.requested([['t', 'a', bytesOf(1)]])
     await clock.settle()
     expect(read(node.replies[0]!)[1]).toContain(text)
   })
@@ -88,7 +88,7 @@ describe('a responder', () => {
     })
     await clock.settle()
     await responding
-    node.socket.say(FrameKind.requested, [
+    node.socket.requested([
       ['t1', 'bad', bytesOf(1)],
       ['t2', 'good', bytesOf(1)],
     ])
@@ -115,10 +115,7 @@ describe('a responder', () => {
     await clock.settle()
     await responding
     const asked = Array.from({ length: 1_000 }, (_, i) => ['large', 'full', 'bad'][Math.min(i, 2)]!)
-    node.socket.say(
-      FrameKind.requested,
-      asked.map((topic, i) => [`t${i}`, topic, bytesOf(1)]),
-    )
+    node.socket.requested(asked.map((topic, i) => [`t${i}`, topic, bytesOf(1)]))
     await clock.settle()
     expect(node.replies).toHaveLength(1_000)
     expect(node.replies[0]![2]).toContain('above the')
@@ -133,7 +130,7 @@ describe('a responder', () => {
     await clock.settle()
     await responding
     const request = encodeMessage(1, { correlationId: 'c' })
-    node.socket.say(FrameKind.requested, [
+    node.socket.requested([
       ['t1', 'a', request],
       ['t2', 'b', request],
       ['t3', 'b', bytesOf(1)],
@@ -157,7 +154,7 @@ describe('a responder', () => {
     const closing = watched(client.close())
     await clock.settle()
     expect(node.commands).toEqual(['listen', 'unlisten'])
-    node.socket.say(FrameKind.requested, [['t', 'a', bytesOf(1)]])
+    node.socket.requested([['t', 'a', bytesOf(1)]])
     await clock.settle()
     expect(node.replies.map(read)).toEqual([['t', 'pong']])
     node.auto.control = true
@@ -167,24 +164,23 @@ describe('a responder', () => {
     expect(closing.isSettled).toBe(true)
   })
 
-  it('shares requests with other matching responders of this client, and an unmatched request is rejected', async () => {
+  it('gets the requests for which the node has picked it, and a request for an unknown listener is rejected', async () => {
     const { node, clock, client } = await connected()
     const responding = [client.respond('a.*', () => 'one'), client.respond('a.#', () => 'two')]
     await clock.settle()
     await Promise.all(responding)
+    const [one, two] = node.listeners.keys()
     node.socket.say(FrameKind.requested, [
-      ['t1', 'a.b', bytesOf(1)],
-      ['t2', 'a.b', bytesOf(1)],
-      ['t3', 'a.b.c', bytesOf(1)],
-      ['t4', 'other', bytesOf(1)],
+      ['t1', 'a.b', bytesOf(1), 5_000, one!, '', 0],
+      ['t2', 'a.b', bytesOf(1), 5_000, two!, '', 0],
+      ['t3', 'a.b', bytesOf(1), 5_000, two! + 1, '', 0],
     ])
     await clock.settle()
     const answers = new Map(node.replies.map(read))
-    expect(new Set([answers.get('t1'), answers.get('t2')])).toEqual(new Set(['one', 'two']))
-    expect(answers.get('t3')).toBe('two')
-    expect(answers.get('t4')).toContain('no responder')
+    expect([answers.get('t1'), answers.get('t2')]).toEqual(['one', 'two'])
+    expect(answers.get('t3')).toContain('no responder')
     // The cluster may try another responder.
-    expect(node.replies.find(([token]) => token === 't4')![3]).toEqual({ unseen: true })
+    expect(node.replies.find(([token]) => token === 't3')![3]).toEqual({ unseen: true })
   })
 
   it('that is closed unregisters first, and then finishes its running requests', async () => {
@@ -194,7 +190,7 @@ describe('a responder', () => {
     await clock.settle()
     const responder = await responding
     const listener = node.lastId
-    node.socket.say(FrameKind.requested, [['t', 'a', bytesOf(1)]])
+    node.socket.requested([['t', 'a', bytesOf(1)]])
     await clock.settle()
     const closing = watched(responder.close())
     await clock.settle()
@@ -256,7 +252,7 @@ describe('a responder', () => {
     await clock.settle()
     expect(responding.isSettled).toBe(true)
     expect(node.commands).toEqual(['listen'])
-    node.socket.say(FrameKind.requested, [['t', 'a', bytesOf(1)]])
+    node.socket.requested([['t', 'a', bytesOf(1)]])
     await clock.settle()
     expect(node.replies.map(read)).toEqual([['t', 'pong']])
   })
@@ -292,7 +288,7 @@ describe('a responder', () => {
     node.socket.outcome({ sequence: 1, code: 'LimitExceeded' })
     await clock.settle()
     expect(responding.error).toMatchObject({ code: 'LimitExceeded' })
-    node.socket.say(FrameKind.requested, [['t', 'a', bytesOf(1)]])
+    node.socket.requested([['t', 'a', bytesOf(1)]])
     await clock.settle()
     expect(read(node.replies[0]!)[1]).toContain('no responder')
   })

@@ -77,8 +77,8 @@ export class Leasing {
           if (lease === undefined) stale.push([this.#consumer, number, 1])
           else if (outcome === SettleOutcome.extended || outcome === SettleOutcome.kept) this.#extend(lease, ms)
           else if (outcome === SettleOutcome.accepted) this.#open.delete(number)
-          // The message was released, and is redelivered at once.
-          else lease.deadlineMs = 0
+          // The message was released, and is redelivered at once. A claim leaves the lease as it is.
+          else if (outcome !== SettleOutcome.claimed) lease.deadlineMs = 0
         }
       }
       this.#node.socket.say(FrameKind.settled, { tag, stale })

@@ -15,9 +15,9 @@ import type { ReplyItem, RequestItem } from '../../../wire/frames/requests.ts'
 import {
   decodeSessionFrame,
   encodeConfirmFrame,
+  encodeHeartbeat,
   encodeSessionFrame,
   type Hello,
-  heartbeatFrame,
   type Leave,
   type OutcomeNotice,
   partedFrame,
@@ -29,6 +29,7 @@ import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
+import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { decode } from '../../../wire/values/msgpack.ts'
 
 interface LogStamp {
@@ -96,6 +97,16 @@ export class ScriptedSocket {
     this.give(encodeSessionFrame(kind, value))
   }
 
+  /** Passes requests without a deadline to the client, each for the newest listener that matches its topic. */
+  requested(requests: readonly (readonly [token: string, topic: string, message: Uint8Array])[]): void {
+    const listenerOf = (topic: string) =>
+      [...this.#node.listeners].findLast(([, pattern]) => topicMatches(pattern, topic))?.[0] ?? 0
+    this.say(
+      FrameKind.requested,
+      requests.map((row) => [...row, Number.POSITIVE_INFINITY, listenerOf(row[1]), '', 0] as const),
+    )
+  }
+
   /** Announces that the node is about to stop. */
   goodbye(graceMs = 5_000): void {
     this.say(FrameKind.goodbye, { graceMs })
@@ -106,7 +117,7 @@ export class ScriptedSocket {
   }
 
   heartbeat(): void {
-    this.give(heartbeatFrame)
+    this.give(encodeHeartbeat(0))
   }
 
   confirm(upTo: number): void {
@@ -132,6 +143,7 @@ export class ScriptedSocket {
       consumers: [],
       heartbeatMs: this.#node.heartbeatMs,
       machineVersion: MACHINE_VERSION_MIN,
+      clockMs: 0,
       ...this.#node.welcomeFields,
       ...fields,
     })
@@ -169,6 +181,8 @@ export class ScriptedNode {
   readonly requests: RequestItem[] = []
   readonly replies: ReplyItem[] = []
   readonly queries: Query[] = []
+  /** The pattern of each listener that was ever registered, by its id. */
+  readonly listeners = new Map<number, string>()
   readonly leaves: Leave[] = []
   /** The heartbeat interval in the welcome. It is long, so that tests need not keep a connection alive. */
   heartbeatMs = 3_600_000
@@ -294,8 +308,10 @@ export class ScriptedNode {
     const { sequence } = stamp
     if (command.type === 'consume' || command.type === 'receive')
       socket.outcome({ sequence, result: { consumer: ++this.#lastId } })
-    else if (command.type === 'listen') socket.outcome({ sequence, result: { listener: ++this.#lastId } })
-    else socket.outcome({ sequence })
+    else if (command.type === 'listen') {
+      this.listeners.set(++this.#lastId, command.pattern)
+      socket.outcome({ sequence, result: { listener: this.#lastId } })
+    } else socket.outcome({ sequence })
   }
 
   #settle(socket: ScriptedSocket, frame: Uint8Array): void {

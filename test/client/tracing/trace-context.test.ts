@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import type { Client, Message } from '../../../client/index.ts'
-import { FrameKind } from '../../../wire/frame.ts'
 import { decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 import { connected, watched } from '../support/scene.ts'
 import type { ScriptedNode } from '../support/scripted-node.ts'
@@ -77,7 +76,7 @@ describe('the trace of a message', () => {
     const responding = client.respond('t', () => void client.publish('a', 1))
     await clock.settle()
     await responding
-    node.socket.say(FrameKind.requested, [['token', 't', encodeMessage(1, { headers })]])
+    node.socket.requested([['token', 't', encodeMessage(1, { headers })]])
     const loop = async () => {
       for await (const _ of client.subscribe('t', { queue: 'q' })) void client.publish('b', 1)
     }

@@ -48,8 +48,7 @@ class Customers implements SideWorkload {
     ]
   }
 
-  async check({ run, shared, trace }: SideContext): Promise<void> {
-    if (!shared.isUpgraded()) return
+  async check({ run, trace }: SideContext): Promise<void> {
     trace.note('customers', '')
     const alive = () => this.#actors.filter(({ process }) => process.host.alive)
     const pages = () => alive().filter((actor) => actor instanceof Page)

@@ -32,8 +32,7 @@ export class Shop extends Actor {
       this.client = client
       this.#consume(client)
       this.#changeCart(client)
-    } else if (this.shared.isUpgraded()) this.follow(this.#open(client), () => this.work(client), again)
-    else again()
+    } else this.follow(this.#open(client), () => this.work(client), again)
   }
 
   async #open(client: Client): Promise<void> {

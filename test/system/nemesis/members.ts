@@ -1,5 +1,4 @@
 /** Members that leave, join again, vanish and change their address. One node at a time does so, beside all other faults. */
-import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { MemberChanges } from '../member-changes.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { FaultBudget } from './fault-budget.ts'
@@ -25,11 +24,9 @@ export class Members {
     })
   }
 
-  /** True if no change is in progress, and a cluster that stores addresses has the right ones. */
+  /** True if no change is in progress, and the cluster has stored the right addresses. */
   get isDone(): boolean {
-    const { changing, nodes } = this.#target
-    if (changing.size > 0) return false
-    return nodes.some(({ machineVersion }) => machineVersion < MACHINE_VERSION) || this.#changes.areKnown
+    return this.#target.changing.size === 0 && this.#changes.areKnown
   }
 
   /** Other nodes may be down or cut off, so the leader may have to refuse. */

@@ -55,12 +55,11 @@ export class Caller extends ServiceActor {
     })
     const control = random.chance(0.2) ? new AbortController() : undefined
     if (control !== undefined) this.after(random.below(random.pick([3, 300])), () => control.abort())
-    const wasUpgraded = this.shared.isUpgraded()
     const failed = (error: MeshError) => {
       this.open--
       this.history.failed(order.id, error)
       const { code, message } = error
-      const isExplained = code === 'Aborted' ? control?.signal.aborted === true : code !== 'Unsupported' || !wasUpgraded
+      const isExplained = code === 'Aborted' ? control?.signal.aborted === true : code !== 'Unsupported'
       const isDefect = ['Protocol', 'Validation', 'Internal'].includes(code)
       this.expect(isExplained && !isDefect, 'an error has a cause', `${order.id}: ${code}: ${message}`)
     }
@@ -77,7 +76,6 @@ export class Caller extends ServiceActor {
   async probe(services: readonly string[]): Promise<void> {
     const options = { timeoutMs: 5_000 }
     await this.#request(this.#order(false, { calls: 'nested' }), options)
-    if (!this.shared.isUpgraded()) return
     await this.#read(this.#order(false, { stream: { chunks: 6, bytes: 30_000 } }), options, {})
     for (const found of [await this.#list(), await this.#requestAll(this.#order(true, {}), options)])
       this.expect(isDeepStrictEqual(found.sort(), services.toSorted()), 'all responders are found', `${found}`)
@@ -100,9 +98,8 @@ export class Caller extends ServiceActor {
     const { message, data } = error.cause as Error & { data?: unknown }
     if (message === 'the service is failing') return false
     this.expect(throws !== undefined && message === id, 'an error is that of its own request', `${id}: ${message}`)
-    // Nodes of the previous release do not pass on the data.
     const isRight = isDeepStrictEqual(data, throws === 'answer' ? { id } : undefined)
-    this.expect(isRight || (data === undefined && this.history.hasOldNodes), 'an error keeps its data', id)
+    this.expect(isRight, 'an error keeps its data', id)
     if (data !== undefined) this.history.counts.errorsWithData++
     return true
   }

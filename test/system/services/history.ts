@@ -71,12 +71,9 @@ export function isRefusal({ code, outcome }: MeshError): boolean {
 export class History {
   readonly counts = { ...noServiceCounts }
   readonly hasLogins: boolean
-  /** Whether a node may run the previous release, or follow its rules. */
-  readonly hasOldNodes: boolean
   readonly #calls = new Map<string, Call>()
 
-  constructor(hasLogins: boolean, hasOldNodes: boolean) {
-    this.hasOldNodes = hasOldNodes
+  constructor(hasLogins: boolean) {
     this.hasLogins = hasLogins
   }
 

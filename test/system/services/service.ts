@@ -68,10 +68,8 @@ export class Service extends ServiceActor {
     const { history } = this
     history.ran(id, this.process.name, slots)
     const { deadline, timestamp, caller } = request
-    // Nodes of the previous release pass on neither the deadline nor the caller.
     const leftMs = deadline === undefined ? 0 : deadline.getTime() - timestamp.getTime()
     if (leftMs > timeoutMs + 1) throw new Violation('a request gains no time', `${id}: ${leftMs} of ${timeoutMs} ms`)
-    if (caller === undefined && history.hasOldNodes) return
     const login = history.hasLogins ? { user: USER, issuer: CERTIFICATE_ISSUER, subject: from } : undefined
     if (!isDeepStrictEqual(caller, login))
       throw new Violation('the caller is the login of the requester', `${id}: ${JSON.stringify(caller)}`)

@@ -7,7 +7,6 @@ import type { ActorContext } from '../actors.ts'
 import type { SimulatedClient } from '../client.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { CreateActor, SideContext, SideWorkload } from '../side-workload.ts'
-import type { Swarm } from '../swarm.ts'
 import { Caller } from './caller.ts'
 import { History } from './history.ts'
 import { certify } from './logins.ts'
@@ -25,10 +24,10 @@ const CHECK_EVERY_MS = 250
  * The seed decides, and not a draw, so that the other seeds have the runs that they would have without services. The
  * seeds of regressions.test.ts and witnesses.json that were recorded without services have other remainders.
  */
-export function servicesOf(seed: number, { upgrade }: Swarm): Services | undefined {
+export function servicesOf(seed: number): Services | undefined {
   const remainder = seed % SEEDS.divisor
   if (!SEEDS.remainders.includes(remainder)) return undefined
-  return new Services(new History(remainder === SEEDS.withLogins, upgrade !== undefined))
+  return new Services(new History(remainder === SEEDS.withLogins))
 }
 
 class Services implements SideWorkload {
@@ -95,7 +94,6 @@ class Services implements SideWorkload {
   }
 }
 
-/** A node of the previous release has no such figures. */
 function leftoversOf({ id, core }: SimulatedNode): string {
   const { waitingBytes = 0, stats } = core?.requests ?? {}
   const inFlight = stats?.inFlight ?? 0

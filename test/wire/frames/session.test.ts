@@ -25,7 +25,8 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.welcome]: {
     version: 1,
     node: 'n1',
-    machineVersion: 9,
+    machineVersion: 10,
+    clockMs: 1_700_000_000_000,
     session: 4097,
     epoch: 8192,
     lastSequence: 7,
@@ -41,7 +42,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.query]: { id: 1, what: 'queue', name: 'billing', consistent: true },
   [FrameKind.outcome]: { sequence: 7, result: { consumer: 4098 } },
   [FrameKind.settled]: { tag: 3, stale: [[4098, 5, 2]] },
-  [FrameKind.requested]: [['token', 'price.quote', Uint8Array.of(0, 7)]],
+  [FrameKind.requested]: [['token', 'price.quote', Uint8Array.of(0, 7), 5000, 4099, '', 0]],
   [FrameKind.replied]: [
     [1, Uint8Array.of(0, 7)],
     [2, null, 'NoResponders', 'nobody'],

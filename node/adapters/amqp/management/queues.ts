@@ -1,7 +1,7 @@
 /** The routes that declare, purge and delete queues and streams. Those that list them are in node/admin/management/. */
 import { queueSchema } from '../definitions/file.ts'
 import { UnknownArguments } from '../mapping/unknown-arguments.ts'
-import { queueDeletion, streamDeletion } from '../methods/deletion.ts'
+import { streamDeletion } from '../methods/deletion.ts'
 import { Queues } from '../methods/queues.ts'
 import { bodyOf, type Call, hostNamed, NO_CONTENT, type Reply, stored } from './call.ts'
 
@@ -23,8 +23,8 @@ export async function deleteQueue(call: Call, vhost: string, name: string): Prom
   const { raw, services, query } = call
   const queue = hostNamed(call, vhost).fullName(name)
   const conditions = { ifEmpty: query.get('if-empty') === 'true', ifUnused: query.get('if-unused') === 'true' }
-  const deletion = services.publicFacts.kindOf(queue) === 'stream' ? streamDeletion : queueDeletion
-  await raw.command(await deletion(services, raw.session, queue, conditions))
+  if (services.publicFacts.kindOf(queue) !== 'stream') await raw.command({ type: 'deleteQueue', queue, ...conditions })
+  else await raw.command(await streamDeletion(services, raw.session, queue, conditions))
   return NO_CONTENT
 }
 

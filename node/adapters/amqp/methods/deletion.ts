@@ -1,31 +1,16 @@
-/** Builds the commands that delete a queue or a stream, after the checks that the state machine does not make. */
+/** Builds the command that deletes a stream, after the checks that the state machine does not make. */
 import { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
 import { endsOf, messageCount } from '../../../../wire/model/stream.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import { VALUE_STORE_IS_RESERVED } from '../../shared/names.ts'
 
-type Services = Pick<AdapterHost, 'auditOf' | 'cluster' | 'publicFacts' | 'viewOf'>
+type Services = Pick<AdapterHost, 'auditOf' | 'cluster' | 'viewOf'>
 
 export interface Conditions {
   readonly ifEmpty: boolean
   readonly ifUnused: boolean
-}
-
-/** Until the upgrade is finalized, the state machine does not count a blocked Redis pop as a use. */
-export function queueDeletion(
-  { auditOf, publicFacts, viewOf }: Services,
-  session: number,
-  queue: string,
-  { ifEmpty, ifUnused }: Conditions,
-): ControlCommand {
-  if (ifUnused && publicFacts.version < featureVersions.sharedUse && viewOf(session).hasBlockedPops(queue)) {
-    auditOf(session)?.rejected({ action: 'deleteQueue', subject: queue }, 'Precondition')
-    throw new MeshError('Precondition', `the queue '${queue}' is in use: a Redis client waits for its messages`)
-  }
-  return { type: 'deleteQueue', queue, ifEmpty, ifUnused }
 }
 
 /**

@@ -26,7 +26,7 @@ import {
 import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
-import { type Conditions, queueDeletion, streamDeletion } from './deletion.ts'
+import { type Conditions, streamDeletion } from './deletion.ts'
 import { isReplyAddress, REPLY_TO } from './reply-address.ts'
 import { streamBehind } from './stream-reader.ts'
 
@@ -130,7 +130,7 @@ export class Queues {
   async delete({ queue: name, ifUnused, ifEmpty }: Methods['queue.delete']): Promise<Method> {
     const queue = this.resolve(name)
     const conditions = { ifEmpty, ifUnused }
-    const command = queueDeletion(this.#services, this.#raw.session, this.#host.fullName(queue), conditions)
+    const command = { type: 'deleteQueue', queue: this.#host.fullName(queue), ...conditions } as const
     // `countQueue` and `deleteQueue` are applied back to back, so the count is the number of deleted messages.
     const counting = this.#count(queue).catch((error: unknown) => {
       if (error instanceof AmqpError && error.code === 404) return undefined

@@ -84,7 +84,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   Limits({ services }) {
     const fields: Fields = { heap_limit: getHeapStatistics().heap_size_limit }
     fields.resident_prefixes = JSON.stringify(services.host.redis.residentPrefixes)
-    // `meshmq migrate` of release 0.7.0 copies groups into memory only if it finds this field.
+    // `meshmq migrate` of 0.8.0 copies groups into memory only with this field. It goes after the release 0.9.0.
     fields.resident_groups = 1
     for (const { name, used, limit } of services.host.redis.limits()) {
       if (/^(redis|queues$|partitions$)/.test(name)) fields[`limit_${name}`] = `used=${used},limit=${limit}`

@@ -163,5 +163,5 @@ function withTerms(
 ): StreamInfo {
   if (!terms) return info
   const deleted = deletedFrom && { deletedCounts: machine.streams.deletedCounts(info.stream, deletedFrom) ?? [] }
-  return { ...info, terms: machine.lastTerms(terms), machineVersion: machine.version, ...deleted }
+  return { ...info, terms: machine.lastTerms(terms), ...deleted }
 }

@@ -5,7 +5,6 @@
  */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { featureVersions } from '../../../../wire/features.ts'
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import type { Machine } from '../../../machine/index.ts'
@@ -35,7 +34,8 @@ export const userQueries = {
     answer: ({ omitsUsers }, { machine, access }) => ({
       users: omitsUsers ? [] : infosOf(machine),
       isOpen: access.isOpen,
-      hasPlaceholders: machine.version >= featureVersions.placeholders,
+      // The SDK of 0.8.0 takes all braces for literal ones without this flag. It goes after the release 0.9.0.
+      hasPlaceholders: true,
     }),
   },
   hashPassword: {
