@@ -6,8 +6,7 @@
 
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, it } from 'vitest'
-import { Client } from '../../client/client.ts'
-import { connect } from '../../client/index.ts'
+import { type Client, connect } from '../../client/index.ts'
 import { PREVIOUS_RELEASE } from '../../wire/release.ts'
 import { importReleased, releasedBin } from '../releases/released.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
@@ -69,19 +68,20 @@ async function expectStreamsWork(running: ProcessCluster, client: Client): Promi
   expect(await store.get('theme')).toMatchObject({ value: 'dark', revision })
 }
 
-/** The calls that need this build's machine version. They go to responders of both builds. */
-function newCalls(client: Client): Promise<unknown>[] {
+/** Streamed replies and a request to all responders, which are of both builds. */
+async function expectRequestsWork(client: Client): Promise<void> {
   const read = async (topic: string) => {
     const bodies: unknown[] = []
     for await (const { body } of client.requestStream(topic, 7)) bodies.push(body)
     return bodies
   }
-  const results = client.requestAll('who', 0)
-  return [
-    read('count'),
-    read('echo.old'),
-    results.then((all) => all.map((each) => (each.status === 'fulfilled' ? each.value.body : each.reason)).sort()),
-  ]
+  const results = await client.requestAll('who', 0)
+  expect(results.map((each) => (each.status === 'fulfilled' ? each.value.body : each.reason)).sort()).toEqual([
+    'old',
+    'present',
+  ])
+  expect([await read('count'), await read('echo.old')]).toEqual([[1, 2, 3], [7]])
+  expect(await client.responders('who')).toHaveLength(2)
 }
 
 it.each(hasAllRuns ? [false, true] : [true])(
@@ -106,14 +106,7 @@ it.each(hasAllRuns ? [false, true] : [true])(
     await present.respond('count', async function* () {
       yield* [1, 2, 3]
     })
-    const expectUnsupported = async () => {
-      // The calls wait for the upgrade until their timeout, unless they are told not to.
-      const { machineVersion } = Client.sessionOf(present)
-      machineVersion.failsFast = true
-      const ends = await Promise.allSettled(newCalls(present))
-      machineVersion.failsFast = false
-      for (const end of ends) expect(end).toMatchObject({ reason: { code: 'Unsupported', outcome: 'not-applied' } })
-    }
+    const expectBothWork = () => Promise.all([old, present].map(expectRequestsWork))
     let sent = 0
     let isOver = false
     const tick = () => {
@@ -130,17 +123,17 @@ it.each(hasAllRuns ? [false, true] : [true])(
     }
     tick()
     const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
-    await expectUnsupported()
+    await expectBothWork()
     await running.restart(n1)
     await running.restart(n2)
+    await expectBothWork()
     // A node may go back to the release as long as the cluster follows the release's rules.
     await running.restart(n1, released)
     await running.restart(n1)
     await running.restart(n3)
-    await expectUnsupported()
+    await expectBothWork()
     await running.upgrade()
-    expect(await Promise.all(newCalls(present))).toEqual([[1, 2, 3], [7], ['old', 'present']])
-    expect(await present.responders('who')).toHaveLength(2)
+    await expectBothWork()
     const sentBefore = sent
     await eventually(() => sent > sentBefore + 20, { what: 'the load goes on under the new rules' })
     isOver = true
@@ -156,8 +149,8 @@ it.each(hasAllRuns ? [false, true] : [true])(
   HANG_MS,
 )
 
-it.each(hasAllRuns ? [PREVIOUS_RELEASE] : [])(
-  'has the state of %s, finalizes only without it, and is then refused by it',
+it(
+  `has the state of ${PREVIOUS_RELEASE}, finalizes only without it, and is then refused by it`,
   async () => {
     const released = releasedBin()
     const running = await startCluster({}, 3, released)

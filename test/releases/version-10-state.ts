@@ -119,7 +119,7 @@ export async function expectVersion10Continues(
     await channel.bindQueue('reminded', 'reminders', 'due')
   })
   const waiting = client.queue('meshmq.delayed')
-  for (const { id } of await waiting.peek({ max: 9 })) await waiting.promote(id)
+  for (const { id } of (await waiting.list({ state: 'delayed' })).messages) await waiting.promote(id)
   const [reminder] = await client.queue('reminded').receive({ waitMs: 20_000 })
   assert.equal(Buffer.from(reminder!.raw).toString(), 'tomorrow')
 }
