@@ -56,7 +56,9 @@ export default defineConfig(({ mode }) => {
       projects: Object.entries(projects).map(([name, options]) => {
         const files = chosen.filter(({ project }) => project === name)
         // The setup bundles the command line.
-        const startsNothing = files.every(({ need }) => ['nothing', 'sources', 'large-state'].includes(need))
+        const startsNothing = files.every(({ need }) =>
+          ['nothing', 'sources', 'simulation', 'large-state'].includes(need),
+        )
         const globalSetup = startsNothing ? [] : ['test/cli/global-setup.ts']
         return { test: { ...common, ...options, name, include: files.map(({ file }) => file), globalSetup } }
       }),

@@ -68,6 +68,7 @@ function ciStages(seed) {
     { name: 'faults-readme', command: `${README_FAULTS} --seed 7`, repeatOn: VERDICT_UNKNOWN },
     // With this seed, each fault meets hosts that run.
     faults('faults-embedded', 'queue', 'block,leak,restart,join,kill', '--embedded --rate 100', 10, 818),
+    { ...tests('simulation'), lane: 'filling' },
     { ...tests('large-state'), lane: 'filling' },
     { ...tests('processes'), lane: 'processes' },
     { name: 'guard', command: 'npm run bench -- guard', lane: 'beside' },

@@ -13,7 +13,7 @@ const [firstSeed, seconds] = process.argv.slice(2).map(Number) as [number, numbe
 if (!Number.isInteger(firstSeed) || !(seconds > 0)) throw new Error('usage: node scripts/search.ts SEED SECONDS')
 
 const files = testFiles.filter(
-  ({ need, searches }) => searches && ['nothing', 'large-state', 'processes'].includes(need),
+  ({ need, searches }) => searches && ['nothing', 'simulation', 'large-state', 'processes'].includes(need),
 )
 
 function* runs(): Generator<[seed: number, files: string[]]> {

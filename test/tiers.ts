@@ -13,8 +13,10 @@ export const foldersByNeed = {
     redis-keyspace replica requests storage streams testing wire`),
   /** The rules for the repository's own files. `npm run lint` runs these. */
   sources: ['tidy'],
-  /** Simulated clusters, or a state that reaches a real limit and so has no smaller size. */
-  'large-state': ['sim', 'system'],
+  /** Random runs of a simulated cluster or of the whole state machine, with crashes or restarts. */
+  simulation: ['sim', 'system'],
+  /** A state that reaches a real limit, and so has no smaller size. */
+  'large-state': [],
   /** Ports and child processes of Node. */
   processes: words(`
     adapters admin bench bucket cli deploy embedding integration jepsen links monitoring proof releases runtimes scripts`),

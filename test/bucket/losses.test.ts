@@ -1,4 +1,4 @@
-// @needs nothing
+// @needs simulation
 /** The ways to lose data with a bucket, on whole simulated nodes. Those of the machine are in machine/streams/bucket.test.ts. */
 import { describe, expect, it } from 'vitest'
 import { FIRST_PASS_MS } from '../../node/bucket/checks/verifier.ts'

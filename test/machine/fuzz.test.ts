@@ -1,3 +1,4 @@
+// @needs simulation
 import { describe, expect, it } from 'vitest'
 import { readFields } from '../../node/machine/entry/msgpack-reader.ts'
 import { type Effect, encodeEntry, Machine } from '../../node/machine/index.ts'

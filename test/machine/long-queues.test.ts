@@ -1,3 +1,4 @@
+// @needs large-state
 // @isolated
 /** The work of a query must not grow with the length of the queue. These tests count the rows that are read. */
 import { describe, expect, it } from 'vitest'

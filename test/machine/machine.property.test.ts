@@ -1,3 +1,4 @@
+// @needs simulation
 import { describe, expect, it } from 'vitest'
 import { Section } from '../../node/machine/checkpoint/format/section.ts'
 import { Machine } from '../../node/machine/index.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 import { expect, it } from 'vitest'
 import type { Machine } from '../../node/machine/index.ts'
 import { fc, fewRuns } from '../support/property.ts'

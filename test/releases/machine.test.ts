@@ -1,4 +1,4 @@
-// @needs nothing
+// @needs large-state
 /**
  * The replicated machine must do exactly what each release did, to the byte. The reason is that replicas of different
  * builds work in one cluster, and that each start applies old logs again. A difference here needs a new machine

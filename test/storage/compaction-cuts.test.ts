@@ -1,3 +1,4 @@
+// @needs large-state
 /**
  * Measures the disk space that a log takes when every entry has one message that waits for long, and hundreds that are
  * settled at once. The disk is simulated. An entry has one row of bytes for each of its messages.

@@ -1,3 +1,4 @@
+// @needs simulation
 /** The plan of an import against what the cluster then does, for random definitions of every kind. */
 import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'

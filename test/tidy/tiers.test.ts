@@ -43,7 +43,9 @@ it('every test file is run by exactly one stage of the full check', () => {
 })
 
 it('CI runs the files that need only Node', () => {
-  expect(needsOf(false)).toEqual(expect.arrayContaining(['sources', 'nothing', 'large-state', 'processes']))
+  expect(needsOf(false)).toEqual(
+    expect.arrayContaining(['sources', 'nothing', 'simulation', 'large-state', 'processes']),
+  )
 })
 
 it('a file has the need of its innermost folder, unless it names its own', () => {

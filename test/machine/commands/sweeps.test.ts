@@ -1,3 +1,4 @@
+// @needs simulation
 /** No command of any protocol removes the messages of what it has never used, or empties what is protected. */
 import { expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'

@@ -1,3 +1,4 @@
+// @needs large-state
 /** The dedup ids of a deleted queue stop counting at once, and their memory is reclaimed in bounded steps. */
 import { expect, it } from 'vitest'
 import { RELEASED } from '../../../node/machine/state/dedup/accounts.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 /**
  * Debounced jobs that fail ahead of their successors, beside the model and through restarts. The logs of all features
  * reach that only now and then, so these logs do little else.

@@ -1,3 +1,4 @@
+// @needs simulation
 import { expect, it, onTestFinished } from 'vitest'
 import type { FlowJob } from '../../../node/machine/flows/table.ts'
 import { isDropped, isInOwnQueue } from '../../../node/machine/flows/tracking.ts'

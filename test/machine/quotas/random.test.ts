@@ -1,3 +1,4 @@
+// @needs simulation
 /**
  * Random writes of Kafka and Redis by two users whose quotas change. After every entry the invariants recount all
  * usage, and a machine that was restored from a checkpoint must behave alike.

@@ -1,3 +1,4 @@
+// @needs simulation
 /** Random pipelines: beside a model, among the frames of all other features, and with damaged bytes. */
 
 import { expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @needs large-state
 /** WATCH of a missing key, which must notice that the key was created even if it is missing again. */
 import { expect, it } from 'vitest'
 import { Machine } from '../../../node/machine/index.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 /** Asserts the rules of rules.ts for random commands of all protocols, mostly with one command in each entry. */
 import { expect, it } from 'vitest'
 import { commandTypes } from '../../../node/machine/commands/table.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 import { expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { runs } from '../../support/property.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 /** Random writes, transactions, trims, changes of configs, migrations and passes, beside a list of all records. */
 import { expect, it } from 'vitest'
 import { messageKeyOf } from '../../../node/record-batches/message.ts'

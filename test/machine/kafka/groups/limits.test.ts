@@ -1,3 +1,4 @@
+// @needs large-state
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../../wire/limits.ts'
 import { restoredFrom } from '../../support/checkpoints.ts'

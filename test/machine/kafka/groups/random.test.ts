@@ -1,3 +1,4 @@
+// @needs simulation
 import { expect, it } from 'vitest'
 import { assignors, poolsOf } from '../../../../node/machine/kafka/rules/assignors.ts'
 import { type PartitionId, splitPartitionId } from '../../../../wire/model/kafka/group-assignment.ts'

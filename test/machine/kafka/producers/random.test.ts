@@ -1,3 +1,4 @@
+// @needs simulation
 import { expect, it } from 'vitest'
 import { fc, fewRuns, hasAllRuns } from '../../../support/property.ts'
 import { PRODUCER_COMMANDS } from '../../model/state.ts'

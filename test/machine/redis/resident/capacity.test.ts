@@ -1,3 +1,4 @@
+// @needs large-state
 /** When memory or disks are full, producers are refused and workers can still drain. */
 import { expect, it } from 'vitest'
 import { FLAGS_AT } from '../../../../wire/frames/pipeline.ts'

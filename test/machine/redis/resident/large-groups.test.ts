@@ -1,3 +1,4 @@
+// @needs large-state
 /** Large groups of streams in memory can be inspected and removed within the smallest budget of work. */
 import { expect, it } from 'vitest'
 import { Machine } from '../../../../node/machine/index.ts'

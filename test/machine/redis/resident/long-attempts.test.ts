@@ -1,3 +1,4 @@
+// @needs large-state
 /** The budgets of short, long and reduced attempts. */
 import { expect, it } from 'vitest'
 import { DISK_FULL, FLAGS_AT } from '../../../../wire/frames/pipeline.ts'

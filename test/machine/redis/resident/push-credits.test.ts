@@ -1,3 +1,4 @@
+// @needs large-state
 /** The credits with which due jobs, and no other jobs, exceed limits. */
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'

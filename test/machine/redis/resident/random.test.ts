@@ -1,3 +1,4 @@
+// @needs simulation
 /** Random transactions on keys of all forms, under limits, quotas, permissions and alarms. */
 
 import { expect, it } from 'vitest'
