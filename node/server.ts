@@ -106,11 +106,9 @@ export class Node {
    * messages are safe. An unhandled rejection ends the process. Never resolves.
    */
   readonly failed: Promise<never>
-  #onStopped = () => {}
+  readonly #hasStopped = Promise.withResolvers<void>()
   /** Resolves when the node has stopped, for whatever reason. */
-  readonly stopped = new Promise<void>((resolve) => {
-    this.#onStopped = resolve
-  })
+  readonly stopped = this.#hasStopped.promise
   readonly #storage: NodeStorage
   readonly #heap: HeapWatch
   readonly #metrics: NodeMetrics
@@ -232,10 +230,8 @@ export class Node {
     this.#metrics = metrics
     this.#shortageRetry = shortageRetry
     metrics.start()
-    let rejectFailed: (error: Error) => void = () => {}
-    this.failed = new Promise<never>((_, reject) => {
-      rejectFailed = reject
-    })
+    const { promise: failed, reject: rejectFailed } = Promise.withResolvers<never>()
+    this.failed = failed
     this.#storage = storage
     this.#heap = parts.heap
     this.#mesh = this.#makeMesh()
@@ -469,7 +465,7 @@ export class Node {
 
   /** Drains the clients, leaves the mesh and closes the log. Idempotent. */
   stop(): Promise<void> {
-    this.#stopped ??= this.#close().finally(this.#onStopped)
+    this.#stopped ??= this.#close().finally(this.#hasStopped.resolve)
     return this.#stopped
   }
 

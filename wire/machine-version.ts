@@ -13,3 +13,10 @@ export const MACHINE_VERSION_MIN = 10
 export const FIRST_MACHINE_VERSION = 3
 /** The newest version that this release supports. */
 export const MACHINE_VERSION = 11
+
+/**
+ * The machine version that introduced each feature which the previous release lacks. The SDK, the adapters and the CLI
+ * look here before they use one, since a cluster keeps its version until its upgrade is finalized. The state machine has
+ * its own table, in node/machine/base/rules.ts.
+ */
+export const featureVersions = {} as const satisfies Record<string, number>

@@ -152,8 +152,7 @@ export async function readContents(stream: BackupStream, group: number, heap?: H
     if (type === RecordType.pages) {
       const { name: file, page, bytes } = decodePagesBody(body)
       const isIntact = checkPages(file, page, Math.floor(bytes.length / PAGE_BYTES), bytes)
-      if (!scans.has(file)) scans.set(file, new SegmentScan())
-      scans.get(file)!.add(page, bytes, isIntact)
+      scans.getOrInsertComputed(file, () => new SegmentScan()).add(page, bytes, isIntact)
     }
   }
   if (described === undefined) throw new BackupFileError(name, 'the file is damaged: its metadata record is missing')

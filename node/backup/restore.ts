@@ -16,7 +16,6 @@ import { open, stat, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type Entry, EntryType, encodeMembership, type Member, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { featureVersions } from '../../wire/features.ts'
 import { isDialable, MEMBER_URL_FORM, parseMemberUrl } from '../config/address.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
@@ -32,6 +31,8 @@ const READ_BYTES = 1024 * 1024
 /** The restored log entries are written to the node's storage in batches of about this many bytes. */
 const BATCH_BYTES = 4 * 1024 * 1024
 const ID_CHARS = 21
+/** The first machine version whose membership may have addresses. A backup may be older. */
+const ADDRESSES_FROM_VERSION = 10
 
 export type RestoreOptions = RestoreNodeOptions &
   Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> & {
@@ -134,7 +135,7 @@ async function readBeginning(stream: BackupStream, { cluster, id, group, heap }:
   // The addresses are those of the new cluster. It must never dial the members that the backup names.
   const voters = members.map(([name, given]) => {
     const url = parseMemberUrl(given)!
-    const isStored = (machineVersion ?? 0) >= featureVersions.addresses && isDialable(url)
+    const isStored = (machineVersion ?? 0) >= ADDRESSES_FROM_VERSION && isDialable(url)
     return { id: name, incarnation: derive(`member ${name}`), ...(isStored && { url }) }
   })
   const data = encodeMembership({

@@ -3,14 +3,14 @@ import type { Result } from './messages.ts'
 import { pack, unpack } from './values.ts'
 
 export class Calls {
-  readonly #pending = new Map<number, Deferred<unknown>>()
+  readonly #pending = new Map<number, PromiseWithResolvers<unknown>>()
   #last = 0
   #ended: { readonly error: unknown } | undefined
 
   /** `post` sends the request under the given number. */
   make(post: (call: number) => void): Promise<unknown> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended.error)
-    const result = deferred<unknown>()
+    const result = Promise.withResolvers<unknown>()
     post(++this.#last)
     this.#pending.set(this.#last, result)
     return result.promise
@@ -37,18 +37,4 @@ export async function resultOf(call: number, work: () => unknown): Promise<Resul
   } catch (error) {
     return { type: 'result', call, error: pack(error) }
   }
-}
-
-export interface Deferred<T> {
-  readonly promise: Promise<T>
-  resolve(value: T): void
-  reject(error: unknown): void
-}
-
-export function deferred<T>(): Deferred<T> {
-  let settle!: Omit<Deferred<T>, 'promise'>
-  const promise = new Promise<T>((resolve, reject) => {
-    settle = { resolve, reject }
-  })
-  return { promise, ...settle }
 }

@@ -16,7 +16,7 @@ import type { BaseNodeOptions } from '../config/options.ts'
 import type { EmbeddedNode } from '../embedded-node.ts'
 import { isLogger, type LogFields, type Logger } from '../logging/logger.ts'
 import { claimLockFile } from '../storage/store/process-lock.ts'
-import { Calls, deferred, resultOf } from './calls.ts'
+import { Calls, resultOf } from './calls.ts'
 import { FramePort, portEnds } from './frame-port.ts'
 import { ANSWERED, LINES, type Started, type ToHost, type ToThread } from './messages.ts'
 import { spawnThread } from './spawn.ts'
@@ -46,9 +46,9 @@ export async function startOnThread(options: BaseNodeOptions, blockedMsMax: numb
 class NodeThread {
   /** Never called. Tools that deploy only the imported files of a package, such as Vercel's, find the thread's by it. */
   static readonly entry = () => import('./worker.ts')
-  readonly started = deferred<Started>()
-  readonly failed = deferred<never>()
-  readonly #exited = deferred<void>()
+  readonly started = Promise.withResolvers<Started>()
+  readonly failed = Promise.withResolvers<never>()
+  readonly #exited = Promise.withResolvers<void>()
   readonly #worker: Worker
   readonly #logger: Logger | undefined
   readonly #statuses = new MessageChannel()

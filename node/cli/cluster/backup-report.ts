@@ -20,8 +20,7 @@ export function describeLosses(losses: Losses): string[] {
   const { missingEntries, missingPages, lostMessages, missingMessages = [], isLogCut } = losses
   const byStream = new Map<string, MissingMessages[]>()
   for (const range of missingMessages) {
-    if (!byStream.has(range.stream)) byStream.set(range.stream, [])
-    byStream.get(range.stream)!.push(range)
+    byStream.getOrInsert(range.stream, []).push(range)
   }
   return [
     isLogCut && 'the backup ends where the log of its node is damaged, and lacks all later messages and changes',
