@@ -34,8 +34,10 @@ export class RoleProcess<K extends RoleName> {
     const execArgv = [...process.execArgv, ...(options.profile.includes(name) ? profileArgs(options, name) : [])]
     const env = { ...process.env, [BUILD_VARIABLE]: options.build }
     this.#child = fork(program, [name, JSON.stringify(params)], { execArgv, env })
-    const { promise: ready, resolve: isReady, reject: neverReady } = deferred<void>()
-    const { promise: result, resolve: hasResult, reject: hasNone } = deferred<Roles[K]['result']>()
+    const { promise: ready, resolve: isReady, reject: neverReady } = Promise.withResolvers<void>()
+    const { promise: result, resolve: hasResult, reject: hasNone } = Promise.withResolvers<Roles[K]['result']>()
+    // Callers that await them still get the error. An unhandled rejection would end the process.
+    void Promise.allSettled([ready, result])
     this.#ready = ready
     this.#result = result
     const fail = (message: string) => {
@@ -99,18 +101,6 @@ export class RoleProcess<K extends RoleName> {
   #send(message: ToRole): void {
     if (this.#child.connected) this.#child.send(message)
   }
-}
-
-function deferred<T>() {
-  let resolve: (value: T) => void = () => {}
-  let reject: (error: Error) => void = () => {}
-  const promise = new Promise<T>((fulfil, refuse) => {
-    resolve = fulfil
-    reject = refuse
-  })
-  // Callers that await the promise still get the error. An unhandled rejection would end the process.
-  promise.catch(() => {})
-  return { promise, resolve, reject }
 }
 
 async function withTimeout<T>(promise: Promise<T>, milliseconds: number, what: string): Promise<T> {

@@ -44,7 +44,6 @@ export class Responders {
   readonly #responders = new Set<Responder>()
   /** A closing responder stays here until the cluster has unregistered it, since requests may still arrive. */
   readonly #byListener = new Map<number, Responder>()
-  /** Counts the requests that name no listener, which the matching responders take in turn. */
   /** The listeners of closed responders whose `unlisten` could not be sent. They would stay as long as the session. */
   readonly #stillRegistered: number[] = []
   readonly #permissions: PermissionWatch

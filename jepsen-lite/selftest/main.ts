@@ -1,5 +1,5 @@
 /**
- * `npm run jepsen:selftest`: checks that the suite finds planted bugs. Exit code 0: it found all; 1: not all; 2: wrong
+ * `npm run jepsen -- selftest`: checks that the suite finds planted bugs. Exit code 0: it found all; 1: not all; 2: wrong
  * usage.
  */
 import { rmSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { plantedBugs, simulatedBugs } from './bugs.ts'
 import { misfits } from './plant.ts'
 import { findPlantedBugs, type SelftestHooks } from './selftest.ts'
 
-const { quick = false, only = '' } = new Command('npm run jepsen:selftest --')
+const { quick = false, only = '' } = new Command('npm run jepsen -- selftest')
   .description(
     'Plants known bugs in copies of the build, one at a time, and tries to find each with the workload and nemesis made for it.',
   )

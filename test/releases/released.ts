@@ -54,6 +54,8 @@ export function releasedBin(): string {
       format: 'esm',
       target: 'node26',
       external: NOT_BUNDLED,
+      // The `main` of jsonc-parser requires files in a way that esbuild cannot follow.
+      alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
       // Packages in CommonJS call `require` for Node's own modules.
       banner: {
         js: "import { createRequire as requireOf } from 'node:module'; const require = requireOf(import.meta.url);",

@@ -121,7 +121,7 @@ export async function expectVersion10Continues(
   const waiting = client.queue('meshmq.delayed')
   for (const { id } of (await waiting.list({ state: 'delayed' })).messages) await waiting.promote(id)
   const [reminder] = await client.queue('reminded').receive({ waitMs: 20_000 })
-  assert.equal(Buffer.from(reminder!.raw).toString(), 'tomorrow')
+  assert.equal(Buffer.from(reminder!.body as Uint8Array).toString(), 'tomorrow')
 }
 
 async function withChannel(ports: AdapterPorts, use: (channel: amqp.ConfirmChannel) => Promise<void>): Promise<void> {

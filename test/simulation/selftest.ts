@@ -27,7 +27,7 @@ export interface SelftestOptions {
 /** Tests the mutations, `workers` at a time, and returns how many were detected. Throws if one does not apply. */
 export async function testMutations(mutations: readonly Mutation[], options: SelftestOptions): Promise<number> {
   const { name, workers, log, seeds = simulators[name].selftestSeeds } = options
-  const { cache = path.join(root, `node_modules/.cache/meshmq-witnesses/${name}.json`) } = options
+  const { cache = path.join(root, `data/witnesses/${name}.json`) } = options
   const recorded = readWitnesses(path.join(root, simulators[name].witnesses))
   const cached = readWitnesses(cache)
   for (const mutation of mutations) requireApplies(mutation)
