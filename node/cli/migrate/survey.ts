@@ -195,7 +195,6 @@ async function measure(
         labelBytes += part.group.length + bytesOf(part.consumers)
         hasLongLabel ||= [part.group, ...part.consumers].some((label) => lengthOfName(label, 0) !== 'short')
       }
-      // Only a group can create a stream that has never had an entry.
       if (part.kind === 'pending') {
         counts.redisPendingEntries += part.entries.length
         counts.deletedPending += part.deleted
