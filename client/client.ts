@@ -452,9 +452,10 @@ export class Client implements AsyncDisposable {
     topic: string | Topic<Body, Given, Answer, Body>,
     body: Exactly<Given>,
     options?: RequestOptions,
-  ): AsyncIterableIterator<Message<Answer>> {
+  ): AsyncIterableIterator<Message<Answer>> & AsyncDisposable {
     if (this.#session.phase === 'closing') throw closedError()
-    return this.#session.requestCalls.stream(partsOf(topic), body, options) as AsyncIterableIterator<Message<Answer>>
+    const chunks = this.#session.requestCalls.stream(partsOf(topic), body, options)
+    return chunks as AsyncIterableIterator<Message<Answer>> & AsyncDisposable
   }
 
   /**
@@ -573,7 +574,7 @@ export class Client implements AsyncDisposable {
    * Iterates over the events of this client from now on, until it is closed or the loop is left. A reader that falls
    * more than 256 events behind loses the oldest ones.
    */
-  status(): AsyncIterableIterator<Status> {
+  status(): AsyncIterableIterator<Status> & AsyncDisposable {
     return this.#session.feed.follow()
   }
 

@@ -84,7 +84,7 @@ export class StatusFeed {
    * Returns an iterator of the events from now on, until the client is closed or the loop is left. Iterators are
    * independent of each other.
    */
-  follow(): AsyncIterableIterator<Status> {
+  follow(): AsyncIterableIterator<Status> & AsyncDisposable {
     const follower = new Follower(() => this.#followers.delete(follower))
     this.#followers.add(follower)
     if (this.#last?.type === 'closed') follower.push(this.#last)
@@ -124,6 +124,10 @@ class Follower implements AsyncIterableIterator<Status> {
 
   [Symbol.asyncIterator](): this {
     return this
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return()
   }
 
   #end(): void {

@@ -24,9 +24,12 @@ export function withValidAnswer(handler: RequestHandler, schema: StandardSchema)
  * Passes each item of `source` through `check`, and ends `source` if that rejects. An async generator would not do,
  * since its `return` waits for a pending `next`.
  */
-export function checkEach<T>(source: AsyncIterable<T>, check: (item: T) => Promise<T>): AsyncIterableIterator<T> {
+export function checkEach<T>(
+  source: AsyncIterable<T>,
+  check: (item: T) => Promise<T>,
+): AsyncIterableIterator<T> & AsyncDisposable {
   const iterator = iteratorOf(source)
-  const checked: AsyncIterableIterator<T> = {
+  const checked: AsyncIterableIterator<T> & AsyncDisposable = {
     async next() {
       const step = await iterator.next()
       if (step.done) return step
@@ -39,6 +42,7 @@ export function checkEach<T>(source: AsyncIterable<T>, check: (item: T) => Promi
     },
     return: async () => (await iterator.return?.()) ?? { done: true, value: undefined },
     [Symbol.asyncIterator]: () => checked,
+    [Symbol.asyncDispose]: async () => void (await iterator.return?.()),
   }
   return checked
 }

@@ -138,6 +138,10 @@ export class ChunkReceiver implements AsyncIterableIterator<Message> {
     return this
   }
 
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return()
+  }
+
   #begin(start: () => Promise<unknown>): void {
     this.#start = undefined
     const finish = (failure: { readonly error: unknown } | undefined) => {

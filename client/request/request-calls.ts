@@ -30,7 +30,11 @@ export class RequestCalls {
     this.#timeoutMs = timeoutMs
   }
 
-  stream(topic: Topic, body: unknown, options: RequestOptions | undefined): AsyncIterableIterator<Message> {
+  stream(
+    topic: Topic,
+    body: unknown,
+    options: RequestOptions | undefined,
+  ): AsyncIterableIterator<Message> & AsyncDisposable {
     const signal = options ? options.signal : undefined
     const stream: ChunkReceiver = new ChunkReceiver(topic.name, signal, () =>
       this.#call('requestStream', topic, body, options, async (request, leftMs) => {

@@ -282,6 +282,15 @@ describe('following the status', () => {
     for (const type of ['disconnected', 'reconnecting']) expect((await other.next()).value).toMatchObject({ type })
   })
 
+  it('ends with the `await using` block that holds it', async () => {
+    const statuses = (await connected()).client.status()
+    const next = statuses.next()
+    {
+      await using _ = statuses
+    }
+    expect(await next).toEqual({ done: true, value: undefined })
+  })
+
   it('keeps a bounded backlog for a slow follower and none for one that left', async () => {
     const { node, clock, client } = await connected()
     const slow = client.status()

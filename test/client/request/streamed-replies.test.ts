@@ -116,6 +116,20 @@ describe('a streamed reply', () => {
     expect(events.listenerCount('tick')).toBe(0)
   })
 
+  it.each(['a', topic('a', z.number(), z.any())])('ends with the `await using` block that holds it', async (name) => {
+    const { mesh, caller, service } = await services()
+    const events = new EventEmitter()
+    await service.respond('a', () => on(events, 'tick'))
+    {
+      await using stream = caller.requestStream(name, 0)
+      void stream.next()
+      await mesh.advance(10)
+      expect(events.listenerCount('tick')).toBe(1)
+    }
+    await mesh.settled()
+    expect(events.listenerCount('tick')).toBe(0)
+  })
+
   it('destroys a stream of Node or of the web that it no longer needs, even an idle one', async () => {
     const { mesh, caller, service, errors } = await services()
     const made: PassThrough[] = []
