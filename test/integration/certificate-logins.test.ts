@@ -1,7 +1,7 @@
 /** Logins with a client certificate on the main port. client-ca.test.ts tests which certificates count. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { type Clock, systemClock } from '../../client/base/clock.ts'
 import { openWebSocket } from '../../client/connection/ws-socket.ts'
 import { connectWith } from '../../client/index.ts'
@@ -102,7 +102,10 @@ it("lets the CLI's user choose if several trust the certificate", async () => {
   const status = (user: string, own?: Issued) => fetchAdmin(url, '/status', { tls: tlsOf(own), user })
   expect(await status('billing', billing)).toMatchObject({ ok: true })
   expect(await status('payroll', billing)).toMatchObject({ value: { error: { code: 'Forbidden' } } })
+  // Without a certificate, the node hashes the empty password, which may take longer than other answers.
+  using timeout = vi.spyOn(AbortSignal, 'timeout')
   expect(await status('billing')).toMatchObject({ value: { error: { code: 'Unauthorized' } } })
+  expect(timeout).toHaveBeenCalledWith(10_000)
 })
 
 it('ends an idle connection when the certificate expires', async () => {

@@ -18,7 +18,7 @@ export interface AdminAnswer {
 }
 
 const ANSWER_TIMEOUT_MS = 1_000
-/** The timeout of requests with a password, since password hashing is slow. */
+/** The timeout of requests that name a user. The node may hash their password, also an empty one, which is slow. */
 const PASSWORD_TIMEOUT_MS = 10_000
 /** TCP keep-alive probes stop firewalls from dropping the idle connection of a long membership change. */
 const KEEP_ALIVE_MS = 30_000
@@ -39,7 +39,7 @@ export interface AdminCaller {
 
 /** Sends a GET. `url` is the node's WebSocket URL. Resolves with undefined if no JSON response arrives in time. */
 export function fetchAdmin(url: string, path: string, caller: AdminCaller = {}): Promise<AdminAnswer | undefined> {
-  const timeoutMs = caller.password === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS
+  const timeoutMs = caller.user === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS
   return exchange(url, path, { method: 'GET', timeoutMs, caller })
 }
 
