@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module'
 
 export function packageVersion(): string {
-  const { version } = createRequire(import.meta.url)('meshmq/package.json') as { version: string }
+  // An application's bundle in CommonJS has no `import.meta.url`.
+  const { version } = createRequire(import.meta.url ?? __filename)('meshmq/package.json') as { version: string }
   return version
 }

@@ -67,7 +67,7 @@ export class ManagementApi {
     const route = this.#routes.find(segments)
     const remove = method === 'DELETE' ? route?.remove : undefined
     const reads = route !== undefined && (method === 'GET' || remove !== undefined) ? route.reads : 'session'
-    const sessionRoutes = reads === 'session' ? await this.#node.source.sessionRoutes() : undefined
+    const sessionRoutes = reads === 'session' ? await this.#node.source.sessionRoutes().catch(notLoaded) : undefined
     if (sessionRoutes !== undefined) {
       const own = route === undefined ? [] : route.remove ? ['GET', 'DELETE'] : ['GET']
       checkMethod(url.pathname, method, [...own, ...sessionRoutes.methodsFor(segments)], response)
@@ -119,4 +119,11 @@ function checkMethod(path: string, method: string, served: readonly string[], re
     error: 'method_not_allowed',
     reason: `meshmq serves only ${served.join(', ')} for ${path}`,
   })
+}
+
+/** The routes that need a session are loaded at their first use. By then, npm may have installed another release. */
+function notLoaded(error: NodeJS.ErrnoException): never {
+  if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error
+  const reason = 'the files of the package have changed since the node started: restart the node'
+  throw new ApiError(503, { error: 'service_unavailable', reason })
 }
