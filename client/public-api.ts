@@ -1,4 +1,5 @@
 /** The API that both entry points of the client export. */
+/// <reference lib="esnext.disposable" preserve="true" />
 import type { Clock as ClientClock } from './base/clock.ts'
 import type {
   Socket as ClientSocket,

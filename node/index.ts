@@ -10,6 +10,14 @@ import { fieldsOf } from './thread/values.ts'
 
 export type { Role } from '../raft/index.ts'
 export type {
+  KafkaExternalOptions,
+  KafkaOptions,
+  OptionsByAdapter,
+  RedisOptions,
+  RedisSentinelOptions,
+  SqsOptions,
+} from './adapters/options.ts'
+export type {
   BackupVerification,
   BucketReference,
   MissingMessages,

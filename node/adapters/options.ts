@@ -39,3 +39,5 @@ export interface OptionsByAdapter {
    */
   readonly redisSentinel?: RedisSentinelOptions | undefined
 }
+
+export type { KafkaExternalOptions, KafkaOptions, RedisOptions, RedisSentinelOptions, SqsOptions }

@@ -100,7 +100,10 @@ export class MemberRequests {
       )
     }
     if (replica.hasOlderRules) {
-      throw new MeshError('Precondition', "finalize the upgrade of the cluster first, with 'meshmq cluster upgrade'")
+      throw new MeshError(
+        'Precondition',
+        'the cluster has not reached the machine version of the previous release: try again',
+      )
     }
     if (listed === undefined && namesakes.length > 0) throw this.#otherDirectory(caller)
     const isAtKnownAddress = namesakes.length > 0 && addresses.toDial(url) === addresses.urlOf(id)

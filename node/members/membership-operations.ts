@@ -144,7 +144,10 @@ export class MembershipOperations {
     // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
     if ((applied()?.machineVersion ?? 0) < MACHINE_VERSION_MIN)
-      throw new MeshError('Precondition', "finalize the upgrade of the cluster first, with 'meshmq cluster upgrade'")
+      throw new MeshError(
+        'Precondition',
+        'the cluster has not reached the machine version of the previous release: try again',
+      )
     const url = given ?? addresses.toShare(id)
     if (url === undefined) throw new MeshError('NotFound', `the leader ${own} has no address for '${id}': give its URL`)
     const found = given === undefined ? undefined : await this.#find(id, given, deadlineMs)

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MembershipOperations } from '../../node/members/membership-operations.ts'
 import type { ChangeRejection, Membership, MembershipChange } from '../../raft/index.ts'
+import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { HandClock, rest } from '../checkpointing/support.ts'
 
 const member = (id: string, incarnation = `${id}-a`) => ({ id, incarnation })
@@ -19,6 +20,7 @@ class Leader {
     voters: ['n1', 'n2', 'n3'].map((id) => member(id)),
     votersOutgoing: [],
     learners: [],
+    machineVersion: MACHINE_VERSION_MIN,
   }
   readonly connections = new Map([['n4', 'n4-a']])
   joined = false
@@ -102,7 +104,7 @@ describe('operations on the members', () => {
   it('add the directory that the leader has a link to, and answer when the change is committed', async () => {
     const seen = outcomeOf(world.operations.run({ what: 'add', id: 'n4', promote: false, timeoutMs: 1_000 }))
     await world.clock.advance(100)
-    expect(world.changes).toEqual([{ type: 'addLearner', member: member('n4') }])
+    expect(world.changes).toEqual([{ type: 'addLearner', member: { ...member('n4'), url: 'ws://n4:1' } }])
     expect(seen).toEqual({})
     world.applied = { ...world.applied, learners: [member('n4')] }
     await world.clock.advance(100)
@@ -150,7 +152,7 @@ describe('operations on the members', () => {
     world.refusals = ['changePending', 'notCaughtUp', 'notCaughtUp']
     for (let poll = 0; poll < 6; poll++) await world.clock.advance(20)
     expect(world.changes).toEqual([
-      { type: 'addLearner', member: member('n4') },
+      { type: 'addLearner', member: { ...member('n4'), url: 'ws://n4:1' } },
       { type: 'promote', id: 'n4' },
     ])
     const voters = [...world.applied.voters, member('n4')]
@@ -175,7 +177,10 @@ describe('operations on the members', () => {
   it('do not add a node that the leader cannot reach', async () => {
     const add = (id: string) => world.operations.run({ what: 'add', id, promote: false, timeoutMs: 1 })
     await expect(add('n5')).rejects.toMatchObject({ code: 'Precondition', message: expect.stringContaining('no link') })
-    await expect(add('n9')).rejects.toMatchObject({ code: 'NotFound', message: expect.stringContaining('--cluster') })
+    await expect(add('n9')).rejects.toMatchObject({
+      code: 'NotFound',
+      message: expect.stringContaining('give its URL'),
+    })
     await expect(add('n1')).rejects.toMatchObject({ code: 'Precondition', message: "'n1' is a member already" })
     expect(world.changes).toEqual([])
   })
@@ -193,7 +198,7 @@ describe('operations on the members', () => {
     const seen = outcomeOf(add())
     world.applied = { ...world.applied, learners: [member('n4')] }
     await world.clock.advance(20)
-    expect(world.changes).toEqual([{ type: 'addLearner', member: member('n4') }])
+    expect(world.changes).toEqual([{ type: 'addLearner', member: { ...member('n4'), url: 'ws://n4:1' } }])
     expect(seen.value).toMatchObject({ learners: ['n4'] })
   })
 
