@@ -1,6 +1,8 @@
 import path from 'node:path'
 import process from 'node:process'
 import { defineConfig } from 'vitest/config'
+// The sources import a generated module.
+import './scripts/lua/generate.js'
 import { SlowestFiles } from './test/support/slowest-files.ts'
 import { fewerCollections, workerFlags } from './test/support/v8-flags.ts'
 import { foldersByNeed, type Project, testFiles } from './test/tiers.ts'

@@ -118,6 +118,8 @@ function furtherStages(seed) {
       command: `npm run sim -- ${name} --seed ${seed} --seconds ${SIMULATOR_SECONDS} --floors`,
       lane: 'filling',
     })),
+    // Only with all their runs do the simulations assert which cases they have reached.
+    { ...tests('simulation', ALL_RUNS), name: 'simulation-all-runs', lane: 'filling' },
     { name: 'search-tests', command: `node scripts/search.ts ${seed} ${SEARCH_SECONDS}`, lane: 'filling' },
     ...Object.keys(SIMULATORS).map((name) => ({
       name: `planted-${name}`,

@@ -8,6 +8,7 @@ import process from 'node:process'
 import { testFiles } from '../test/tiers.ts'
 
 const FILES_PER_RUN = 8
+const HAVE_OWN_STAGE = /^test\/(releases\/|proof\/upgrade)/
 
 const [firstSeed, seconds] = process.argv.slice(2).map(Number) as [number, number]
 if (!Number.isInteger(firstSeed) || !(seconds > 0)) throw new Error('usage: node scripts/search.ts SEED SECONDS')
@@ -19,7 +20,10 @@ const files = testFiles.filter(
 function* runs(): Generator<[seed: number, files: string[]]> {
   for (let seed = firstSeed; ; seed++) {
     const rankOf = (file: string) => hash('sha256', `${seed} ${file}`)
-    const shuffled = files.map(({ file }) => file).sort((a, b) => rankOf(a).localeCompare(rankOf(b)))
+    const shuffled = files
+      .map(({ file }) => file)
+      .filter((file) => !HAVE_OWN_STAGE.test(file))
+      .sort((a, b) => rankOf(a).localeCompare(rankOf(b)))
     while (shuffled.length > 0) yield [seed, shuffled.splice(0, FILES_PER_RUN)]
   }
 }

@@ -45,6 +45,9 @@ export const isolatedFolders = words(`
   bench deploy differential jepsen/application jepsen/cluster jepsen/files jepsen/workers jepsen/workloads memory/fill
   runtimes sim system`)
 
+/** MESHMQ_RUNS changes what `MirroredWorld` checks, and how `runCli` runs a command. */
+const SEARCHES = /support\/property\.ts'|MESHMQ_RUNS|MirroredWorld|\brunCli\(/
+
 export interface TestFile {
   /** The path from the root of the repository. */
   readonly file: string
@@ -75,7 +78,7 @@ export function describeFile(file: string, text: string): TestFile {
   let project: Project = need === 'nothing' ? 'in-memory' : 'shared'
   if (/^\/\/ @isolated$/m.test(text) || isolatedFolders.some(isIn)) project = 'isolated'
   if (/^vi\.mock\(/m.test(text)) project = 'mocking'
-  return { file, need: need as Need, project, searches: /support\/property\.ts'|MESHMQ_RUNS/.test(text) }
+  return { file, need: need as Need, project, searches: SEARCHES.test(text) }
 }
 
 function words(text: string): string[] {

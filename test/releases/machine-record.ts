@@ -57,7 +57,7 @@ const RELEASED_NAMES = new Map(Object.entries({ ranges: 'runs', logRange: 'place
 function sorted(key: string, value: unknown): unknown {
   if (key === 'type' && value === 'backfillDue') return 'feedable'
   // The effects of the releases lack these fields.
-  if (key === 'neverFailed' || key === 'sharedQueue' || key === 'subscriptionQueue') return undefined
+  if (key === 'neverFailed' || key === 'subscriptionQueue') return undefined
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   const fields = Object.entries(value).map(([name, field]) => [RELEASED_NAMES.get(name) ?? name, field] as const)

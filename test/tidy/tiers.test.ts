@@ -34,8 +34,8 @@ function needsOf(isFull: boolean): string[] {
   })
 }
 
-it('every test file is run by exactly one stage of the full check', () => {
-  const run = needsOf(true).flatMap((need) => testFiles.filter((file) => file.need === need))
+it('every test file is run by a stage of the full check', () => {
+  const run = [...new Set(needsOf(true))].flatMap((need) => testFiles.filter((file) => file.need === need))
   // The packaging check runs the tests in these folders with Jest.
   const isForJest = (file: string) => /^(examples.nestjs|test.packaging)\b/.test(path.relative(root, file))
   const others = namedLikeTests().filter((file) => !isForJest(file))
