@@ -2,7 +2,8 @@
 # SQS and Redis. The file .env beside this one holds the settings:
 #
 #     MESHMQ_SECRET=…               # a long random string: openssl rand -hex 32
-#     MESHMQ_TOKENS=…               # the tokens with which clients log in
+#     MESHMQ_SECOND_SECRET=…        # only while you rotate the secret
+#     MESHMQ_TOKENS=…               # the tokens with which clients log in, as long and random
 #     MESHMQ_ACCESS_KEY_SECRET=…    # only for SQS and SNS: another long random string
 #     KAFKA_ADVERTISE=host:9092     # only if Kafka's clients reach the published port under another name
 #
@@ -17,6 +18,7 @@ x-node: &node
   stop_grace_period: 30s
   environment:
     MESHMQ_SECRET: ${MESHMQ_SECRET:?set it in the file .env}
+    MESHMQ_SECOND_SECRET: ${MESHMQ_SECOND_SECRET:-}
     MESHMQ_TOKENS: ${MESHMQ_TOKENS:?set it in the file .env}
     MESHMQ_ACCESS_KEY_SECRET: ${MESHMQ_ACCESS_KEY_SECRET:-}
 

@@ -145,6 +145,9 @@ spec:
             - name: MESHMQ_SECRET
               valueFrom:
                 secretKeyRef: { name: meshmq, key: secret }
+            - name: MESHMQ_SECOND_SECRET
+              valueFrom:
+                secretKeyRef: { name: meshmq, key: second-secret, optional: true }
             - name: MESHMQ_TOKENS
               valueFrom:
                 secretKeyRef: { name: meshmq, key: tokens }

@@ -107,8 +107,11 @@ export interface UserDirectory extends StreamNames {
 export interface AccessOptions {
   /** Returns the current users of the cluster. Default: there are no users. */
   readonly users?: () => UserDirectory
-  /** The secret that all nodes share. Login tickets are signed with it, so a ticket of one node is valid on all. */
-  readonly secret?: string
+  /**
+   * The secret that all nodes share. Login tickets are signed with it, so a ticket of one node is valid on all. Of a
+   * list, the first signs, and each is accepted.
+   */
+  readonly secret?: string | readonly string[]
   /** The node option `accessKeySecret`, from which the secrets of access keys are derived. */
   readonly accessKeySecret?: string | undefined
   /** A token that grants all permissions, for SDK clients within the node's own process. */
@@ -141,6 +144,7 @@ export class Access {
   readonly #tokens: readonly Buffer[]
   readonly #ownToken: Buffer | undefined
   readonly #options: AccessOptions
+  readonly #secrets: readonly string[]
   readonly #logins: LoginThrottle
   readonly #accessKeys: AccessKeys
   /**
@@ -161,7 +165,8 @@ export class Access {
     this.#tokens = tokens.map(digest)
     this.#ownToken = options.ownToken === undefined ? undefined : digest(options.ownToken)
     this.#options = options
-    this.#saltKey = options.secret || randomBytes(32)
+    this.#secrets = [options.secret ?? ''].flat()
+    this.#saltKey = this.#secrets[0] || randomBytes(32)
     const { clock = systemClock, logger } = options
     this.#logins = new LoginThrottle(clock)
     this.rateQuotas = new RateQuotas({ clock, quotasOf: (name) => this.#users.stored(name)?.quotas, identityOf })
@@ -453,17 +458,17 @@ export class Access {
   #withTicket(name: string, ticket: string | undefined): User | undefined {
     const proof = this.#users.stored(name)?.password
     if (ticket === undefined || !proof) return undefined
-    const isValid = timingSafeEqual(digest(ticket), digest(this.#signature(name, proof)))
+    const isValid = this.#secrets.some((each) =>
+      timingSafeEqual(digest(ticket), digest(this.#signature(name, proof, each))),
+    )
     return isValid ? { name, kind: 'user', proof } : undefined
   }
 
   /**
    * Forging a login ticket takes both the password's stored hash, which checkpoints contain, and the cluster secret.
    */
-  #signature(name: string, proof: string): string {
-    return createHmac('sha256', `${this.#options.secret ?? ''}\n${proof}`)
-      .update(name)
-      .digest('base64url')
+  #signature(name: string, proof: string, secret = this.#secrets[0]!): string {
+    return createHmac('sha256', `${secret}\n${proof}`).update(name).digest('base64url')
   }
 
   async #isPassword(name: string, password: string, stored: string): Promise<boolean> {

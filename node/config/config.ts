@@ -10,6 +10,7 @@ import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION, MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { CREDENTIAL_CHARS_MIN } from '../../wire/model/permissions/credentials.ts'
 import { adaptIfPino } from '../../wire/pino-adapter.ts'
 import { isLogger, type Logger, type LogLevel, logLevels, silentLogger } from '../logging/logger.ts'
 import { standardLogger } from '../logging/standard-logger.ts'
@@ -177,7 +178,9 @@ const schema = z.strictObject({
   advertise: dialableUrl.optional(),
   voter: z.boolean().default(false),
   clusterName: name('cluster name').default('meshmq'),
-  secret: credential.optional(),
+  secret: z
+    .union([credential, z.array(credential).min(1).max(8)], { error: 'must be a string, or a list of strings' })
+    .optional(),
   tokens: z.array(token).max(1024).default([]),
   accessKeySecret: accessKeySecret.optional(),
   issuers: issuersSchema.default({}),
@@ -260,11 +263,7 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
     if (needs !== undefined && !Object.hasOwn(adapters, needs)) {
       throw new MeshError('Validation', `${needs}: must be set, because ${name} needs that port`)
     }
-    if (isLoopbackHost(listen.host) || options.tokens.length > 0) continue
-    throw new MeshError(
-      'Validation',
-      `tokens: must hold at least one, because ${name}.listen is a non-loopback address`,
-    )
+    if (!isLoopbackHost(listen.host)) requireTokens(options.tokens, `because ${name}.listen is a non-loopback address`)
   }
   return {
     ...options,
@@ -272,7 +271,7 @@ export function parseNodeOptions(input: unknown, knownAdapters: KnownAdapters = 
     join: join.map((url) => dialedUrl(url, tls)),
     advertise: advertise && dialedUrl(advertise, tls),
     tls,
-    hasSecret: (options.secret ?? PUBLIC_SECRET).trim() !== PUBLIC_SECRET,
+    hasSecret: !isPublic(options.secret ?? PUBLIC_SECRET),
     adapters,
     diskReserveBytes,
     secret: options.secret ?? PUBLIC_SECRET,
@@ -384,8 +383,32 @@ function requireCredentials({ secret, tls, tokens }: z.infer<typeof schema>, why
     const other = tls?.ca === undefined ? '' : ', and connections without TLS present no certificates'
     throw new MeshError('Validation', `secret: must be given, ${why}${other}`)
   }
-  if (secret === PUBLIC_SECRET) throw new MeshError('Validation', `secret: must not be the public one, ${why}`)
+  if (secret !== undefined) {
+    if (isPublic(secret)) throw new MeshError('Validation', `secret: must not be the public one, ${why}`)
+    // A short secret may stand beside a long one, so that it can be replaced without a stop.
+    if ([secret].flat().every(isShort)) {
+      const advice = 'to replace it without a stop, see docs/operations/security.md#rotate-the-secret'
+      throw new MeshError('Validation', `secret: must have ${LONG_ENOUGH}, ${why}; ${advice}`)
+    }
+  }
+  requireTokens(tokens, why)
+}
+
+function requireTokens(tokens: readonly string[], why: string): void {
   if (tokens.length === 0) throw new MeshError('Validation', `tokens: must hold at least one, ${why}`)
+  const index = tokens.findIndex(isShort)
+  if (index >= 0) throw new MeshError('Validation', `tokens.${index}: must have ${LONG_ENOUGH}, ${why}`)
+}
+
+const LONG_ENOUGH = `at least ${CREDENTIAL_CHARS_MIN} characters (openssl rand -hex 32)`
+
+/** Whether a secret or token could be guessed. White space around it is no part of it. */
+export function isShort(credential: string): boolean {
+  return credential.trim().length < CREDENTIAL_CHARS_MIN
+}
+
+function isPublic(secret: string | readonly string[]): boolean {
+  return [secret].flat().some((each) => each.trim() === PUBLIC_SECRET)
 }
 
 function resolveLogger(choice: Logger | LogLevel | false): Logger {

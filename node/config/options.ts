@@ -36,14 +36,14 @@ export interface BaseNodeOptions {
   /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */
   readonly clusterName?: string | undefined
   /**
-   * The shared secret with which members authenticate each other. Required on a non-loopback address, unless members present
-   * certificates (`tls.ca`). Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known
-   * value.
+   * The shared secret with which members authenticate each other. A non-loopback address requires one of at least 16
+   * characters, unless members present certificates (`tls.ca`). To rotate it, give a list: the node uses the first, and
+   * accepts all. Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known value.
    */
-  readonly secret?: string | undefined
+  readonly secret?: string | readonly string[] | undefined
   /**
-   * The tokens with which clients authenticate: printable ASCII without spaces. Required on a non-loopback address. Flag:
-   * `--token`. Default: none, so clients need no token.
+   * The tokens with which clients authenticate: printable ASCII without spaces. A non-loopback address requires one, and
+   * at least 16 characters in each. Flag: `--token`. Default: none, so clients need no token.
    */
   readonly tokens?: readonly string[] | undefined
   /**

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { formatHostPort, isLoopbackHost } from './address.ts'
-import type { NodeConfig } from './config.ts'
+import { isShort, type NodeConfig } from './config.ts'
 import type { BaseNodeOptions } from './options.ts'
 
 /** `founded` is true if the data directory already belongs to a cluster. */
@@ -36,6 +36,9 @@ export function logStart(
     if (!/^ws:\/\/(\[[^\]]*\]|[^:/]*)\/?$/i.test(url)) continue
     logger.warn('the URL of a member has no port, so port 80 is dialed', { member, url })
   }
+  const secrets = [config.secret].flat()
+  if (secrets.length > 1 && secrets.some(isShort))
+    logger.warn('the node still accepts a short secret; remove it once all members use the long one')
   const volume = founded ? undefined : unmountedVolume(dataDir, readLines('/etc/fstab'), readLines('/proc/self/mounts'))
   if (volume === undefined) return
   logger.warn('the data directory is empty, and the volume that /etc/fstab has for it is not mounted', {

@@ -63,7 +63,8 @@ export interface PeerIdentity {
 
 export interface HandshakeOptions {
   readonly cluster: string
-  readonly secret: string
+  /** Of a list, the node dials with the first, and accepts each. */
+  readonly secret: string | readonly string[]
   /** This node's identity. Each handshake reads it again, because the cluster id may become known later. */
   readonly self: PeerIdentity
   /**
@@ -123,7 +124,7 @@ export class Acceptance {
 
   /** Checks the dialer's answer. Throws an Error that says what is wrong. */
   accept(answer: Uint8Array): { peer: PeerIdentity; call: MemberCall | undefined; reply: Uint8Array } {
-    const { cluster, secret } = this.#options
+    const { cluster } = this.#options
     const self = { ...this.#options.self }
     const received = fields(answer)
     const who = nameOf(received.node)
@@ -139,8 +140,11 @@ export class Acceptance {
     const peer = identity(received)
     const nonces = [this.#nonce, String(received.nonce)]
     const wanted = call === undefined ? self.node : [call, peer.url]
-    if (!isProof(received.proof, proof(secret, 'dialer', cluster, nonces, peer, wanted)))
-      throw new Error(`${who} does not know the cluster secret`)
+    // The reply uses the dialer's secret. So whoever knows an old one gets no HMAC on which to test guesses of the new.
+    const secret = [this.#options.secret]
+      .flat()
+      .find((each) => isProof(received.proof, proof(each, 'dialer', cluster, nonces, peer, wanted)))
+    if (secret === undefined) throw new Error(`${who} does not know the cluster secret`)
     checkCluster(self, peer)
     checkMachine(this.#options, peer)
     const own = proof(secret, 'acceptor', cluster, nonces, self, peer.node)
@@ -151,6 +155,7 @@ export class Acceptance {
 /** The handshake of the node that dials: it answers the challenge, then verifies the other node's reply. */
 export class Dialing {
   readonly #options: HandshakeOptions
+  readonly #secret: string
   readonly #to: string
   readonly #call: MemberCall | undefined
   readonly #nonce = randomBytes(16).toString('hex')
@@ -159,31 +164,39 @@ export class Dialing {
   /** `to` is the id of the node that must answer, or the call that any node may answer. */
   constructor(options: HandshakeOptions, to: string | { readonly call: MemberCall }) {
     this.#options = options
+    this.#secret = [options.secret].flat()[0]!
     this.#to = typeof to === 'string' ? to : ''
     this.#call = typeof to === 'string' ? undefined : to.call
   }
 
   answer(challenge: Uint8Array): Uint8Array {
-    const { cluster, secret } = this.#options
+    const { cluster } = this.#options
     const self = { ...this.#options.self }
     const challenged = fields(challenge)
     if (challenged.version !== PEER_VERSION)
       throw new Error(`peer version ${String(challenged.version)} is not ${PEER_VERSION}`)
     this.#nonces = [String(challenged.nonce), this.#nonce]
     const call = this.#call
-    const own = proof(secret, 'dialer', cluster, this.#nonces, self, call === undefined ? this.#to : [call, self.url])
+    const own = proof(
+      this.#secret,
+      'dialer',
+      cluster,
+      this.#nonces,
+      self,
+      call === undefined ? this.#to : [call, self.url],
+    )
     const sent = { ...toWire(this.#options, self, this.#to), ...(call && { call }) }
     return encode({ version: PEER_VERSION, cluster, nonce: this.#nonce, to: this.#to, ...sent, proof: own })
   }
 
   /** Verifies the reply of the dialed node. Throws an Error that says what is wrong. */
   complete(reply: Uint8Array): PeerIdentity {
-    const { cluster, secret, self } = this.#options
+    const { cluster, self } = this.#options
     const received = fields(reply)
     const peer = identity(received)
     if (this.#call === undefined && peer.node !== this.#to)
       throw new Error(`dialed '${this.#to}' but '${peer.node}' answered`)
-    if (!isProof(received.proof, proof(secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
+    if (!isProof(received.proof, proof(this.#secret, 'acceptor', cluster, this.#nonces, peer, self.node))) {
       throw new Error(`${nameOf(peer.node)} does not know the cluster secret`)
     }
     checkCluster(self, peer)

@@ -103,6 +103,7 @@ describe('a user', () => {
     const shown = { user: 'ann', password: 'secret', ticket: one!.ticketFor(ann) }
     expect(other!.authenticateSync(shown)).toEqual(ann)
     expect(stranger.authenticateSync(shown)).toBeUndefined()
+    expect(new Access([], { ...options, secret: ['new', 's'] }).authenticateSync(shown)).toEqual(ann)
     expect(other!.authenticateSync({ ...shown, user: 'bob' })).toBeUndefined()
     await users.set('ann', {}, 'new')
     expect(other!.authenticateSync(shown)).toBeUndefined()

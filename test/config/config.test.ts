@@ -186,7 +186,10 @@ it('an adapter that listens beyond loopback requires tokens', () => {
   const options = { ...valid, line: { listen: '0.0.0.0:4242' } }
   const problem = 'tokens: must hold at least one, because line.listen is a non-loopback address'
   expect(() => parseNodeOptions(options, { line: {} })).toThrow(problem)
-  expect(parseNodeOptions({ ...options, tokens: ['t1'] }, { line: {} }).adapters).toEqual({
+  expect(() => parseNodeOptions({ ...options, tokens: ['t1'] }, { line: {} })).toThrow(
+    'tokens.0: must have at least 16',
+  )
+  expect(parseNodeOptions({ ...options, tokens: ['the-token-of-the-node'] }, { line: {} }).adapters).toEqual({
     line: { listen: { host: '0.0.0.0', port: 4242 } },
   })
 })
@@ -214,7 +217,7 @@ it('the doc comment of each numeric option states its default', () => {
 })
 
 describe('a node that others can reach', () => {
-  const closed = { secret: 's3cret', tokens: ['t1'] }
+  const closed = { secret: 's'.repeat(16), tokens: ['t'.repeat(16)] }
 
   it.each([
     ['a wildcard listen address', { listen: '0.0.0.0:7101' }],
@@ -223,9 +226,26 @@ describe('a node that others can reach', () => {
     ['its own name in the network', { cluster: { ...three, n1: 'ws://n1:7101' } }],
   ])('does not start without a secret and tokens: %s', (_, change) => {
     expect(rejection({ ...valid, ...change })).toMatch(/^secret: must be given/)
-    expect(rejection({ ...valid, ...change, secret: 's3cret' })).toMatch(/^tokens: must hold at least one/)
+    expect(rejection({ ...valid, ...change, secret: closed.secret })).toMatch(/^tokens: must hold at least one/)
     expect(rejection({ ...valid, ...change, ...closed, secret: 'meshmq-loopback' })).toMatch(/^secret: must not be/)
     expect(parseNodeOptions({ ...valid, ...change, ...closed }).loopbackOnly).toBe(false)
+  })
+
+  it.each([
+    [{ secret: `${'s'.repeat(15)}\n` }, /^secret: must have at least 16 characters/],
+    [{ secret: ['short', 'shorter'] }, /^secret: must have at least 16 characters/],
+    [{ secret: [closed.secret, 'meshmq-loopback\n'] }, /^secret: must not be the public one/],
+    [{ secret: [] }, /^secret: /],
+    [{ secret: [closed.secret, 7] }, /^secret: must be a string, or a list/],
+    [{ tokens: [...closed.tokens, 't'.repeat(15)] }, /^tokens\.1: must have at least 16 characters/],
+  ])('refuses %j', (change, problem) => {
+    expect(rejection({ ...valid, ...closed, listen: '0.0.0.0:7101', ...change })).toMatch(problem)
+  })
+
+  it('accepts a short secret beside a long one, so that it can be replaced', () => {
+    const secret = ['short', closed.secret]
+    const config = parseNodeOptions({ ...valid, ...closed, listen: '0.0.0.0:7101', secret })
+    expect(config).toMatchObject({ secret, hasSecret: true })
   })
 
   it.each(['ws://localhost:7101', 'ws://[::1]:7101', 'ws://127.0.0.5:7101'])('needs neither at %s', (url) => {
@@ -247,7 +267,11 @@ it('accepts an origin as browsers send it, including that of an extension, an ap
 
 describe('TLS', () => {
   const files = { cert: 'n1.pem', key: 'n1-key.pem' }
-  const far = { listen: '10.0.0.1:7101', cluster: { n1: 'ws://10.0.0.1:7101', n2: 'ws://n2' }, tokens: ['t'] }
+  const far = {
+    listen: '10.0.0.1:7101',
+    cluster: { n1: 'ws://10.0.0.1:7101', n2: 'ws://n2' },
+    tokens: ['the-token-of-the-node'],
+  }
 
   it('makes a secret unnecessary if all members must present certificates', () => {
     const withAuthority = { ...files, ca: 'ca.pem' }
@@ -258,9 +282,14 @@ describe('TLS', () => {
   })
 
   it('is used for every member, unless connections without it are allowed', () => {
-    const { cluster } = parseNodeOptions({ ...valid, ...far, secret: 's', tls: files })
+    const { cluster } = parseNodeOptions({ ...valid, ...far, secret: 'the-secret-of-the-members', tls: files })
     expect(cluster).toEqual({ n1: 'wss://10.0.0.1:7101', n2: 'wss://n2:80' })
-    const allowed = parseNodeOptions({ ...valid, ...far, secret: 's', tls: { ...files, plain: 'allow' } })
+    const allowed = parseNodeOptions({
+      ...valid,
+      ...far,
+      secret: 'the-secret-of-the-members',
+      tls: { ...files, plain: 'allow' },
+    })
     expect(allowed.cluster).toEqual({ n1: 'ws://10.0.0.1:7101', n2: 'ws://n2' })
   })
 

@@ -20,12 +20,17 @@ it.each([
   expect(unmountedVolume(directory, table, ['/dev/sda / ext4', '/dev/sdb /var/lib/my\\040data xfs'])).toBeUndefined()
 })
 
-function linesOf(listen: string, cluster: Record<string, string>, address: string): string[] {
+function linesOf(
+  listen: string,
+  cluster: Record<string, string>,
+  address: string,
+  secret = ['the-secret-of-the-members'],
+): string[] {
   const lines: string[] = []
   const keep = (message: string, fields: LogFields = {}) =>
     void lines.push([message, ...Object.values(fields)].join(' '))
   const logger: Logger = { debug: keep, info: keep, warn: keep, error: keep }
-  const options = { id: 'n1', listen, dataDir: '/nowhere', cluster, logger, secret: 's', tokens: ['t'] }
+  const options = { id: 'n1', listen, dataDir: '/nowhere', cluster, logger, secret, tokens: ['the-token-of-the-node'] }
   logStart(options, parseNodeOptions(options), { address, port: 7101, family: 'IPv4' }, { founded: true })
   return lines
 }
@@ -34,6 +39,11 @@ it('logs the listening address', () => {
   expect(linesOf('127.0.0.1:7101', { n1: 'ws://127.0.0.1:7101' }, '127.0.0.1')).toEqual([
     'the node listens 127.0.0.1:7101 ws://127.0.0.1:7101 /nowhere',
   ])
+})
+
+it('warns of a short secret that a rotation has left', () => {
+  const lines = linesOf('0.0.0.0:7101', { n1: 'ws://a:1' }, '0.0.0.0', ['the-secret-of-the-members', 'old'])
+  expect(lines.slice(1)).toEqual([expect.stringContaining('still accepts a short secret')])
 })
 
 it('warns of a host name that resolves to loopback', () => {

@@ -44,8 +44,8 @@ const balanced = {
 }
 
 beforeEach(() => {
-  vi.stubEnv('MESHMQ_SECRET', 'a-secret')
-  vi.stubEnv('MESHMQ_TOKENS', 'a-token')
+  vi.stubEnv('MESHMQ_SECRET', 'the-secret-of-the-members')
+  vi.stubEnv('MESHMQ_TOKENS', 'the-token-of-the-node')
 })
 afterEach(() => vi.unstubAllEnvs())
 
@@ -57,6 +57,15 @@ interface ComposeService {
   readonly volumes: readonly string[]
   readonly environment: Readonly<Record<string, string>>
 }
+
+it('the environment gives a second secret, and no secret is split at commas', async () => {
+  const args = ['start', '--id=n1', '--listen=0.0.0.0:7101', '--data=data', '--cluster=n1=ws://n1:7101']
+  vi.stubEnv('MESHMQ_SECRET', 'a,b')
+  vi.stubEnv('MESHMQ_SECOND_SECRET', 'the new secret, with a comma')
+  expect((await configOf(args)).secret).toEqual(['a,b', 'the new secret, with a comma'])
+  vi.stubEnv('MESHMQ_SECRET', '')
+  await expect(configOf(args)).rejects.toThrow('MESHMQ_SECOND_SECRET needs a first secret')
+})
 
 describe('the configuration for systemd', () => {
   const [, command, file] = /^ExecStart=\S+ (start --config) \/etc\/meshmq\/(\S+)$/m.exec(read('meshmq.service'))!
@@ -91,13 +100,18 @@ describe('the compose file', () => {
     expect(Object.keys(services)).toHaveLength(3)
     for (const [name, service] of Object.entries(services)) {
       const { cluster, dataDir, id, listen, secret, tokens } = await configOf(service.command)
-      expect([id, secret, tokens]).toEqual([name, 'a-secret', ['a-token']])
+      expect([id, secret, tokens]).toEqual([name, 'the-secret-of-the-members', ['the-token-of-the-node']])
       expect(service.volumes).toEqual([`${name}:${dataDir}`])
       expect(volumes).toHaveProperty(name)
       expect(service.ports[0]!.endsWith(`:${listen.port}`)).toBe(true)
       const urls = Object.keys(services).map((other) => [other, `ws://${other}:${listen.port}`])
       expect(cluster).toEqual(Object.fromEntries(urls))
-      expect(Object.keys(service.environment)).toEqual(['MESHMQ_SECRET', 'MESHMQ_TOKENS', 'MESHMQ_ACCESS_KEY_SECRET'])
+      expect(Object.keys(service.environment)).toEqual([
+        'MESHMQ_SECRET',
+        'MESHMQ_SECOND_SECRET',
+        'MESHMQ_TOKENS',
+        'MESHMQ_ACCESS_KEY_SECRET',
+      ])
     }
   })
 

@@ -129,6 +129,19 @@ describe('a node that stops', () => {
 })
 
 describe('peers', () => {
+  it('replace their secret in three rolling restarts', async () => {
+    const mesh = await start({ secret: 'old' }, 2)
+    for (const secret of [['old', 'new'], ['new', 'old'], 'new']) {
+      for (const id of mesh.ids) {
+        await mesh.stopNode(id)
+        await mesh.startNode(id, { secret })
+        // Two members are ready only if they accept each other.
+        await mesh.ready()
+      }
+    }
+    await mesh.agreedState()
+  })
+
   it.each([
     ['another secret', { secret: 'not-ours' }],
     ['another cluster name', { clusterName: 'elsewhere' }],

@@ -53,7 +53,7 @@ it('A node must prove the secret, and have a certificate for the address that it
 
 it('Without a secret, a cluster behind a proxy takes a node only from an operator', async () => {
   const tls = await authority.sign('member')
-  const { founder, join } = await startFounder({ tls, tokens: ['t'], proxyProtocol: ['127.0.0.9'] })
+  const { founder, join } = await startFounder({ tls, tokens: ['the-token-of-the-node'], proxyProtocol: ['127.0.0.9'] })
   await refused(
     await join(),
     "a cluster without a secret accepts nodes only on loopback, and only without logins: run 'meshmq cluster add n2",

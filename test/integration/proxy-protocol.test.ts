@@ -8,7 +8,7 @@ import { ALL_PORTS, failedLogins, portsOf, recordingLogger } from '../support/fa
 import { LoopbackMesh, type MeshNodeOptions } from './mesh.ts'
 
 const host = '127.0.0.1'
-const token = 'root-token'
+const token = 'the-token-of-the-node'
 const files = new TlsFiles()
 const root = await issue('root')
 const member = await issue('member', { by: root })

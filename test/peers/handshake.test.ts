@@ -42,6 +42,16 @@ describe('the handshake of peers', () => {
     expect(() => shake({ ...n1, secret: 'guess' }, n2)).toThrow('does not know the cluster secret')
   })
 
+  it('links the nodes of neighboring steps of a rotation, and ends the old secret with the last', () => {
+    const steps = ['old', ['old', 'new'], ['new', 'old'], ['new']]
+    const link = (from: number, to: number) => shake({ ...n1, secret: steps[from]! }, { ...n2, secret: steps[to]! })
+    for (const step of [0, 1, 2]) {
+      expect(link(step, step + 1).seenByDialer).toEqual(n2.self)
+      expect(link(step + 1, step).seenByDialer).toEqual(n2.self)
+    }
+    expect(() => link(0, 3)).toThrow('does not know the cluster secret')
+  })
+
   it('refuses an acceptor that does not know the secret', () => {
     const dialing = new Dialing(n1, 'n2')
     const impostor = new Acceptance({ ...n2, secret: 'guess' })

@@ -26,7 +26,7 @@ it.each([
   const tls = hasTls ? files.write('member', [member], [root]) : undefined
   const options = {
     ...ALL_PORTS,
-    tokens: ['root'],
+    tokens: ['the-token-of-the-node'],
     secret: 'm'.repeat(32),
     accessKeySecret: 's'.repeat(32),
     logger,
@@ -63,6 +63,9 @@ it.each([
     await expect(logIn(target, way)).rejects.toThrow()
     expect(lines, way).toContainEqual(expect.objectContaining({ message: 'audit', from: setting ? CLIENT : BALANCER }))
   }
-  const client = await mesh.clientOf([`${tls ? 'wss' : 'ws'}://${binds[0]}`], { token: 'root', tls: target.tls })
+  const client = await mesh.clientOf([`${tls ? 'wss' : 'ws'}://${binds[0]}`], {
+    token: 'the-token-of-the-node',
+    tls: target.tls,
+  })
   await expect(client.publish('a', Buffer.alloc(500_000), { requireQueue: false })).resolves.toHaveProperty('id')
 })

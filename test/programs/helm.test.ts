@@ -132,8 +132,8 @@ describe('the chart', { timeout: MINUTES }, () => {
       '/options/node.json': file('node.json'),
     }
     writeFileSync(file('node.json'), objects.find(({ metadata }) => metadata.name === 'mq-options').data['node.json'])
-    vi.stubEnv('MESHMQ_SECRET', 'a-secret')
-    vi.stubEnv('MESHMQ_TOKENS', 'a-token')
+    vi.stubEnv('MESHMQ_SECRET', 'the-secret-of-the-members')
+    vi.stubEnv('MESHMQ_TOKENS', 'the-token-of-the-node')
     const config = await configOf(
       container.args!.map((arg) => Object.entries(inPod).reduce((text, [from, to]) => text.replaceAll(from, to!), arg)),
     )

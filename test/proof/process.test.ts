@@ -31,7 +31,7 @@ describe('the process of a node that cannot start', () => {
   it.each([
     [
       'for a port on an address that this machine does not have',
-      ['--listen', '192.0.2.1:7101', '--secret', 's', '--token', 't'],
+      ['--listen', '192.0.2.1:7101', '--secret', 'the-secret-of-the-members', '--token', 'the-token-of-the-node'],
       'EADDRNOTAVAIL',
       1,
     ],

@@ -97,6 +97,13 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
         merged[name] = { ...(isObject(merged[name]) && merged[name]), [field]: options[flag] }
     }
   }
+  // Secrets may contain any character, so no variable holds a list.
+  const secondSecret = process.env.MESHMQ_SECOND_SECRET
+  if (secondSecret?.trim()) {
+    if (merged.secret === undefined)
+      throw new MeshError('Validation', 'MESHMQ_SECOND_SECRET needs a first secret, such as MESHMQ_SECRET')
+    merged.secret = [merged.secret, secondSecret].flat()
+  }
   checkNames(merged, options.config, adapters)
   if (typeof merged.dataDir === 'string' && merged.dataDir !== '')
     merged.dataDir = path.resolve(expandHome(merged.dataDir))

@@ -89,7 +89,8 @@ Examples:
   $ meshmq start --id n4 --listen 127.0.0.1:7104 --data ./data/n4 --join ws://127.0.0.1:7101 --voter
   $ MESHMQ_SECRET=… meshmq start --config /etc/meshmq/n1.json --json
 
-On a non-loopback address a node needs a secret (or --tls-ca) and tokens. White space around them is ignored.
+On a non-loopback address a node needs a secret (or --tls-ca) and tokens, of at least 16 characters. White space
+around them is ignored. To rotate the secret, MESHMQ_SECOND_SECRET names another one that the node accepts.
 Ctrl-C, SIGTERM or SIGHUP stops the node gracefully. A second signal, at least half a second later, ends it at once.`,
     )
     .action((options: StartCommandOptions) => runNode(options, adapters))

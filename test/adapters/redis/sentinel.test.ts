@@ -196,7 +196,7 @@ it.for<[MeshNodeOptions, string]>([
   [{ ...PORTS, redisSentinel: { listen, advertise: 'host' } }, 'redisSentinel.advertise: must be host:port'],
   [{ ...PORTS, redisSentinel: { listen, masters: ['two words'] } }, 'redisSentinel.masters: must be a list'],
 ])('A node refuses %j', async ([options, text]) => {
-  const mesh = closeAfterTest(await LoopbackMesh.prepare({ ...options, tokens: ['a-token'] }, 1))
+  const mesh = closeAfterTest(await LoopbackMesh.prepare({ ...options, tokens: ['the-token-of-the-node'] }, 1))
   await expect(mesh.startNode('n1')).rejects.toThrow(text)
 })
 

@@ -11,6 +11,8 @@ export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[
 export const SCRAM_VERIFIERS =
   /^\$scram\$i=4096\$[A-Za-z0-9+/]{22}(?:\$[A-Za-z0-9+/]{43}){2}(?:\$[A-Za-z0-9+/]{86}){2}$/
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
+/** The minimum length of a token and of the nodes' secret. They must be long, because wrong ones are not throttled. */
+export const CREDENTIAL_CHARS_MIN = 16
 
 /** The credentials with which clients of Amazon SQS and SNS sign their requests. */
 export interface AccessKey {

@@ -122,6 +122,9 @@ spec:
             - name: MESHMQ_SECRET
               valueFrom:
                 secretKeyRef: { name: {{ $secret }}, key: secret }
+            - name: MESHMQ_SECOND_SECRET
+              valueFrom:
+                secretKeyRef: { name: {{ $secret }}, key: second-secret, optional: true }
             - name: MESHMQ_TOKENS
               valueFrom:
                 secretKeyRef: { name: {{ $secret }}, key: tokens }

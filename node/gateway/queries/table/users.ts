@@ -6,6 +6,7 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
+import { CREDENTIAL_CHARS_MIN } from '../../../../wire/model/permissions/credentials.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import type { Machine } from '../../../machine/index.ts'
 import { flag, text } from '../../query-fields.ts'
@@ -14,8 +15,6 @@ import { anyone, needs, type Permission } from '../permissions.ts'
 import type { QueryTable } from './row.ts'
 
 const SECRET_CHARS_MAX = 1_024
-/** The minimum length of a user's token. Tokens must be long, because logins with wrong tokens are not throttled. */
-const TOKEN_CHARS_MIN = 16
 
 /** Any logged-in user may ask the node to hash a password, since users may change their own passwords. */
 const isLoggedIn: Permission<unknown> = (_, { session }) => {
@@ -59,7 +58,7 @@ export const userQueries = {
     parse: { secret: text },
     permission: needs('admin'),
     audit: 'none',
-    answer: ({ secret = '' }, { access }) => access.digestToken(checked('token', secret.trim(), TOKEN_CHARS_MIN)),
+    answer: ({ secret = '' }, { access }) => access.digestToken(checked('token', secret.trim(), CREDENTIAL_CHARS_MIN)),
   },
   renewLogin: {
     parse: { secret: text },
