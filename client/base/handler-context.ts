@@ -26,8 +26,10 @@ export interface Task {
   readonly request: ParentRequest | undefined
 }
 
-/** A request that is being handled. The requests that its handler makes inherit its deadline and its cancellation. */
+/** A request that is being handled. A nested request can opt in to its deadline and its cancellation. */
 export interface ParentRequest {
+  /** False once the request is done with. */
+  readonly isOpen: boolean
   /** On the monotonic clock. Infinity if there is none. */
   readonly deadlineMs: number
   readonly cancelledBy: MeshError | undefined
@@ -254,6 +256,21 @@ export function callers(): Task[] {
 
 export function callersRequest(): ParentRequest | undefined {
   return requests === 0 ? undefined : callers().find(({ request }) => request !== undefined)?.request
+}
+
+/** A property is cheaper than an entry of a WeakMap, which the collector would have to visit for each request. */
+const PARENT = Symbol('meshmq.request')
+type RequestSignal = AbortSignal & { [PARENT]?: ParentRequest }
+
+/** Lets the signal of a request carry its deadline. That needs no async context, and so works in browsers too. */
+export function setRequestOf(signal: RequestSignal, request: ParentRequest): void {
+  signal[PARENT] = request
+}
+
+/** A signal does not abort after the answer, so from then on it has no deadline either. */
+export function requestOf(signal: RequestSignal | undefined): ParentRequest | undefined {
+  const request = signal?.[PARENT]
+  return request?.isOpen ? request : undefined
 }
 
 export function callersTrace(): Trace | undefined {

@@ -117,7 +117,7 @@ export interface Message<T = unknown> {
 export interface RequestMessage<T = unknown> extends Message<T> {
   /**
    * Aborted when nobody waits for the reply any more: the caller has aborted, has timed out or is gone, or this client
-   * is closed. Pass it to slow work, so that the work stops too.
+   * is closed. Pass it to slow work, so that the work stops too. A request that gets it also inherits the deadline.
    */
   readonly signal: AbortSignal
   /** When the caller gives up, by this machine's clock. Undefined for a stream, whose timeout applies between chunks. */

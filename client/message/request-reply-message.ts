@@ -3,6 +3,7 @@
 import type { MeshError } from '../../wire/errors.ts'
 import type { Caller } from '../../wire/frames/requests.ts'
 import { defaults } from '../../wire/limits.ts'
+import { type ParentRequest, setRequestOf } from '../base/handler-context.ts'
 import { LazyContent } from './lazy-content.ts'
 import type { FlowMessage, RequestMessage } from './message.ts'
 
@@ -66,12 +67,23 @@ export class RequestReplyMessage extends LazyContent implements FlowMessage {
 export class ReceivedRequest extends RequestReplyMessage implements RequestMessage {
   readonly #leftMs: number
   readonly #caller: string
+  #request: ParentRequest | undefined
 
   /** `leftMs` is Infinity if the request has no deadline. `caller` is JSON, or empty. */
   constructor(fields: RequestReplyFields, leftMs: number, caller: string) {
     super(fields)
     this.#leftMs = leftMs
     this.#caller = caller
+  }
+
+  handledAs(request: ParentRequest): void {
+    this.#request = request
+  }
+
+  override get signal(): AbortSignal {
+    const signal = super.signal
+    if (this.#request !== undefined) setRequestOf(signal, this.#request)
+    return signal
   }
 
   get deadline(): Date | undefined {

@@ -38,6 +38,7 @@ export class OpenRequest implements ParentRequest, Queued {
     this.arrivedMs = arrivedMs
     this.leftMs = leftMs
     this.deadlineMs = deadlineMs
+    message.handledAs(this)
   }
 
   get isOpen(): boolean {

@@ -21,7 +21,7 @@ import { aborted, onAbort } from '../base/abort.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { meshErrorOf } from '../base/errors.ts'
-import { callersRequest, callersTrace, type ParentRequest } from '../base/handler-context.ts'
+import { callersRequest, callersTrace, type ParentRequest, requestOf } from '../base/handler-context.ts'
 import { flag, positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { thrownError } from '../base/serialize-error.ts'
@@ -58,7 +58,10 @@ export interface RequestOptions {
   readonly contentType?: string | undefined
   /** Passed to the responder, and copied to the reply. */
   readonly correlationId?: string | undefined
-  /** Aborts the call with `Aborted`. The responder's `signal` aborts too, but its handler may have run. */
+  /**
+   * Aborts the call with `Aborted`. The responder's `signal` aborts too, but its handler may have run. The `signal` of
+   * a request that is being handled also carries that request's deadline.
+   */
   readonly signal?: AbortSignal | undefined
   /**
    * How long to wait for the reply, or for each chunk of a stream, in milliseconds. Values above a day, including
@@ -66,8 +69,8 @@ export interface RequestOptions {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * A request that a responder's handler makes inherits the deadline and the cancellation of the request that is being
-   * handled. With `true` it does not, as a compensation needs. Default `false`.
+   * With `false`, a request that a responder's handler makes inherits the deadline and the cancellation of the request
+   * that is being handled, without being given its `signal`. That relies on Node's async context. Default `true`.
    */
   readonly detached?: boolean | undefined
 }
@@ -185,7 +188,7 @@ export class Requester {
     const validation = schema && validateOutgoing(schema, body, `the request to '${topic}'`)
     const message = encodeRequestOrReply(body, options, callersTrace())
     const timeoutMs = Math.min(positive('timeoutMs', options?.timeoutMs, this.#timeoutMs), limits.delayMsMax)
-    const parent = flag('detached', options?.detached, false) ? undefined : callersRequest()
+    const parent = (flag('detached', options?.detached, true) ? undefined : callersRequest()) ?? requestOf(signal)
     return { topic, message, timeoutMs, signal, parent, validation }
   }
 
@@ -199,11 +202,11 @@ export class Requester {
     if (this.#waiting.size >= REQUESTS_MAX) {
       return Promise.reject(new MeshError('Overloaded', 'too many requests wait for replies'))
     }
-    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
     const timeoutMs = parent === undefined ? leftMs : Math.min(leftMs, parent.deadlineMs - this.#context.clock.now())
     if (parent !== undefined && (parent.cancelledBy !== undefined || timeoutMs <= 0)) {
       return Promise.reject(parentEnded(parent, 'not-applied'))
     }
+    if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
     const number = ++this.#lastNumber
     const replied = this.#wait(number, topic, timeoutMs, signal, parent)
     const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request.timeoutMs)
@@ -422,7 +425,7 @@ function describe({ topic }: Waiting): string {
 function parentEnded({ cancelledBy }: ParentRequest, outcome: 'unknown' | 'not-applied'): MeshError {
   const code = cancelledBy === undefined || cancelledBy.code === 'Timeout' ? 'Timeout' : 'Aborted'
   const text = `the request that is being handled ${code === 'Timeout' ? 'has timed out' : 'was cancelled'}`
-  return new MeshError(code, `${text}; a request that must go on needs 'detached'`, { outcome, cause: cancelledBy })
+  return new MeshError(code, text, { outcome, cause: cancelledBy })
 }
 
 function requestBytes([, topic, , message]: RequestItem | FeedbackItem): number {

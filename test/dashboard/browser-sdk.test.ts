@@ -32,21 +32,24 @@ it('A page reads a stream that is longer than its window, and streams a reply it
   expect(got).toEqual(numbers)
 })
 
-it("A page's cancellation reaches the responder, and a caller's reaches the page", async () => {
+it("A page's cancellation reaches the responder, and a caller's reaches the page with its deadline", async () => {
   const { inPage, service } = await start()
   let signal: AbortSignal | undefined
+  let deadline: Date | undefined
   await service.respond('slow', (request) => {
     signal = request.signal
+    deadline = request.deadline
     return new Promise((resolve) => request.signal.addEventListener('abort', () => resolve(0)))
   })
   await inPage(`await client.respond('relay', async ({ signal }) => {
-    await null // From here on, a browser's request inherits nothing from the handler.
-    window.ended = client.request('slow', 0, { signal, timeoutMs: 3600000 }).catch(({ code }) => code)
+    await null // From here on, a browser has no async context.
+    window.ended = client.request('slow', 0, { signal, timeoutMs: 36000000 }).catch(({ code }) => code)
     return ended
   })`)
   const control = new AbortController()
   const asking = service.request('relay', 0, { signal: control.signal, timeoutMs: 3_600_000 })
   await eventually(() => signal !== undefined)
+  expect(deadline!.getTime()).toBeLessThan(Date.now() + 7_200_000)
   control.abort()
   await expect(asking).rejects.toMatchObject({ code: 'Aborted' })
   await eventually(() => signal!.aborted)

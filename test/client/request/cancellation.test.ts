@@ -52,11 +52,12 @@ describe('a nested request', () => {
       seen.push(request)
       return scene.take(3_000, request.signal)
     })
-    await scene.service.respond<boolean>('middle', async ({ body: detached }) => {
+    await scene.service.respond<string>('middle', async ({ body, signal }) => {
+      const options = { signal: { signal }, 'detached: false': { detached: false } }[body]
       await scene.take(200)
-      ends.push(await endOf(scene.service.request('last', 0, { timeoutMs: 8_000, detached })))
+      ends.push(await endOf(scene.service.request('last', 0, { timeoutMs: 8_000, ...options })))
       ends.push(
-        await scene.service.request('last', 0, { detached }).then(
+        await scene.service.request('last', 0, options).then(
           () => 'again',
           (error: MeshError) => error.outcome,
         ),
@@ -65,10 +66,12 @@ describe('a nested request', () => {
     return { ...scene, seen, ends }
   }
 
-  it('inherits the deadline, and is not sent after it', async () => {
+  const optIns = ['signal', 'detached: false']
+
+  it.each(optIns)('with %s inherits the deadline, and is not sent after it', async (optIn) => {
     const { mesh, caller, seen, ends } = await chain()
     const startMs = mesh.now.getTime()
-    void endOf(caller.request('middle', false, { timeoutMs: 1_000 }))
+    void endOf(caller.request('middle', optIn, { timeoutMs: 1_000 }))
     await mesh.advance(1_000)
     expect(seen.map(({ deadline, signal }) => [deadline, signal.reason.code])).toEqual([
       [new Date(startMs + 1_000), 'Timeout'],
@@ -76,10 +79,10 @@ describe('a nested request', () => {
     expect(ends).toEqual(['Timeout', 'not-applied'])
   })
 
-  it('inherits the cancellation', async () => {
+  it.each(optIns)('with %s inherits the cancellation', async (optIn) => {
     const { mesh, caller, seen, ends } = await chain()
     const control = new AbortController()
-    void endOf(caller.request('middle', false, { signal: control.signal }))
+    void endOf(caller.request('middle', optIn, { signal: control.signal }))
     await mesh.advance(300)
     control.abort()
     await mesh.settled()
@@ -87,11 +90,26 @@ describe('a nested request', () => {
     expect(ends).toEqual(['Aborted', 'not-applied'])
   })
 
-  it('inherits neither if it is detached', async () => {
+  it('inherits neither by default', async () => {
     const { mesh, caller, ends } = await chain()
-    void endOf(caller.request('middle', true, { timeoutMs: 1_000 }))
+    const control = new AbortController()
+    void endOf(caller.request('middle', '', { timeoutMs: 1_000 }))
+    void endOf(caller.request('middle', '', { signal: control.signal }))
+    await mesh.advance(300)
+    control.abort()
     await mesh.advance(7_000)
-    expect(ends).toEqual(['answered', 'again'])
+    expect(ends).toEqual(['answered', 'answered', 'again', 'again'])
+  })
+
+  it('gets no deadline from the signal of a request that was answered', async () => {
+    const { mesh, caller, service } = await services()
+    let signal: AbortSignal | undefined
+    await service.respond('a', (request) => {
+      signal ??= request.signal
+    })
+    await caller.request('a', 0, { timeoutMs: 100 })
+    await mesh.advance(200)
+    expect(await endOf(service.request('a', 0, { signal }))).toBe('answered')
   })
 
   it("is not one that a listener makes while a responder's broadcast reaches it", async () => {
@@ -99,7 +117,8 @@ describe('a nested request', () => {
     const other = await connect()
     await other.respond('deadline', ({ deadline }) => deadline!.getTime() - mesh.now.getTime())
     let leftMs = 0
-    await other.listen('news', async () => (leftMs = (await other.request('deadline', 0, { timeoutMs: 9_000 })).body))
+    const options = { timeoutMs: 9_000, detached: false }
+    await other.listen('news', async () => (leftMs = (await other.request('deadline', 0, options)).body))
     await service.respond('tell', () => service.broadcast('news', 0).then(never))
     void endOf(caller.request('tell', 0, { timeoutMs: 100 }))
     await mesh.advance(10)

@@ -142,7 +142,8 @@ export class Service extends ServiceActor {
     const id = history.begin(from)
     const waitMs = this.random.below(this.shared.isBusy ? 400 : 5)
     const order: Order = { id, from, timeoutMs: Math.min(leftMs, NESTED_TIMEOUT_MS), waitMs, heedsSignal: true }
-    const request = this.client!.request(BACK, order, { timeoutMs: NESTED_TIMEOUT_MS, detached })
+    const optIn = waitMs % 2 === 0 ? { signal } : { detached: false }
+    const request = this.client!.request(BACK, order, { timeoutMs: NESTED_TIMEOUT_MS, ...(!detached && optIn) })
     try {
       const { body } = await this.watch(`nested ${id}`, NESTED_TIMEOUT_MS, request)
       this.expect((body as Order).id === id, 'a reply answers its own request', id)
