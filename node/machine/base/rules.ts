@@ -493,6 +493,8 @@ const firstVersions = {
   hasPlaceholders: 10,
   /** A user can have quotas for each of its identities. */
   hasIdentityQuotas: 10,
+  /** All that a principal with claims causes counts toward its share of the quotas, and its keys share one turn. */
+  widensShares: 11,
   /** A client can claim deliveries (`SettleOutcome.claimed`), which stay in flight if it is detached for its silence. */
   keepsClaimedDeliveries: 10,
   /** In one dispatch, the subscriptions of a session get consecutive messages each, instead of alternating. */
