@@ -19,4 +19,7 @@ export const MACHINE_VERSION = 11
  * look here before they use one, since a cluster keeps its version until its upgrade is finalized. The state machine has
  * its own table, in node/machine/base/rules.ts.
  */
-export const featureVersions = {} as const satisfies Record<string, number>
+export const featureVersions = {
+  /** The attribute `deadlineMs` of a store's writes. The SDK leaves it out until then. */
+  writeDeadlines: 11,
+} as const satisfies Record<string, number>

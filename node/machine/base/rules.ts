@@ -474,6 +474,8 @@ const firstVersions = {
   closesNewHosts: 10,
   /** The TTLs of keys, store values and messages count the time in which the cluster had no leader. */
   countsDowntime: 10,
+  /** An outage counts from the highest clock of the last day, and causes the effect `outageCounted`. */
+  remembersHighestClock: 11,
   /**
    * A failed message is deleted only if somebody has chosen that. The default dead-letter queue has no TTL, and gets the
    * dead letters without a route. The SDK inherits no deleting default of another protocol.
