@@ -23,6 +23,7 @@ import type { ChangeableSettings, SettingChanges } from '../../wire/model/queue-
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
+import { endable } from '../base/endable-iterator.ts'
 import { flag, wholeNumber } from '../base/option-values.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import { readAllPages } from '../connection/all-pages.ts'
@@ -451,7 +452,7 @@ export class Admin {
    * `acceptLoss` is set. `verifyBackup` from `meshmq/node` tells which messages a backup lacks.
    */
   backup(options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-    return readBackup(this.#session, options)
+    return endable((withEnd) => readBackup(this.#session, options, withEnd))
   }
 
   /**

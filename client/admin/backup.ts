@@ -4,6 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { BackupCursor, BackupPart, QueryRequest } from '../../wire/frames/queries.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
+import type { WithEnd } from '../base/endable-iterator.ts'
 import { flag } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -20,8 +21,12 @@ export interface BackupOptions extends CallOptions {
   readonly acceptLoss?: boolean | undefined
 }
 
-export async function* readBackup(session: Session, options?: BackupOptions): AsyncGenerator<Uint8Array, void> {
-  const signal = rejectUnknown('backup', options, ['refer', 'acceptLoss', 'signal'])
+export async function* readBackup(
+  session: Session,
+  options: BackupOptions | undefined,
+  withEnd: WithEnd,
+): AsyncGenerator<Uint8Array, void> {
+  const signal = withEnd(rejectUnknown('backup', options, ['refer', 'acceptLoss', 'signal']))
   const refer = flag('refer', options?.refer, false)
   const acceptLoss = flag('acceptLoss', options?.acceptLoss, false)
   let cursor: BackupCursor | undefined

@@ -4,6 +4,7 @@
  */
 import type { MeshError } from '../../wire/errors.ts'
 import type { Clock } from './clock.ts'
+import { DONE, EndableIterator } from './endable-iterator.ts'
 import type { Logger } from './logger.ts'
 
 /** An event of `client.status()`. */
@@ -92,13 +93,14 @@ export class StatusFeed {
   }
 }
 
-class Follower implements AsyncIterableIterator<Status> {
+class Follower extends EndableIterator<Status> {
   readonly #leave: () => void
   readonly #backlog: Status[] = []
   #waiting: ((result: IteratorResult<Status>) => void)[] = []
   #over = false
 
   constructor(leave: () => void) {
+    super()
     this.#leave = leave
   }
 
@@ -112,28 +114,19 @@ class Follower implements AsyncIterableIterator<Status> {
   next(): Promise<IteratorResult<Status>> {
     const status = this.#backlog.shift()
     if (status !== undefined) return Promise.resolve({ done: false, value: status })
-    if (this.#over) return Promise.resolve({ done: true, value: undefined })
+    if (this.#over) return Promise.resolve(DONE)
     return new Promise((resolve) => this.#waiting.push(resolve))
   }
 
-  return(): Promise<IteratorResult<Status>> {
+  protected leave(): void {
     this.#backlog.length = 0
     this.#end()
-    return Promise.resolve({ done: true, value: undefined })
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.return()
   }
 
   #end(): void {
     this.#over = true
     this.#leave()
-    for (const waiting of this.#waiting) waiting({ done: true, value: undefined })
+    for (const waiting of this.#waiting) waiting(DONE)
     this.#waiting = []
   }
 }

@@ -15,6 +15,7 @@ import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import { aborted, type CallOptions } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import type { Settings } from '../base/connect-options.ts'
+import { endable, type WithEnd } from '../base/endable-iterator.ts'
 import { flag, integer } from '../base/option-values.ts'
 import { deeplyDefined, rejectUnknown } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
@@ -394,8 +395,13 @@ export class Queue<
    * for await (const { state, progress } of queue.watch(id)) console.log(state, progress)
    * ```
    */
-  async *watch(id: MessageSelector, options?: CallOptions): AsyncGenerator<JobStatus<Output, Progress>, void> {
-    yield* watchJob(this.#jobs(), id, options, this.#session, this.#settings)
+  watch(id: MessageSelector, options?: CallOptions): AsyncGenerator<JobStatus<Output, Progress>, void> {
+    return endable((withEnd) => this.#watch(id, options, withEnd))
+  }
+
+  async *#watch(id: MessageSelector, options: CallOptions | undefined, withEnd: WithEnd) {
+    const signal = withEnd(rejectUnknown('watch', options, ['signal'], 'second'))
+    yield* watchJob(this.#jobs(), id, signal, this.#session, this.#settings)
   }
 
   /**

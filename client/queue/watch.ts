@@ -4,9 +4,8 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { SeenJob } from '../../wire/model/job.ts'
-import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
-import { defined, rejectUnknown } from '../base/options.ts'
+import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { Session } from '../session.ts'
 import { type JobQueries, RETRY_MS } from './jobs.ts'
@@ -19,14 +18,12 @@ const POLL_INTERVAL_MS_MIN = 100
 export async function* watchJob(
   jobs: JobQueries,
   selector: MessageSelector,
-  options: CallOptions | undefined,
+  signal: AbortSignal,
   session: Session,
   settings: Settings,
 ): AsyncGenerator<JobStatus, void> {
-  rejectUnknown('watch', options, ['signal'], 'second')
   checkSelector('watch', selector)
   const { clock } = session
-  const signal = options?.signal
   const persistently = async <T>(call: () => Promise<T>): Promise<T> => {
     for (;;) {
       const turnMs = session.reserveForWatch()

@@ -4,6 +4,7 @@ import type { OffsetRange } from '../../wire/model/stream.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
+import { DONE, EndableIterator } from '../base/endable-iterator.ts'
 import type { Body } from '../message/message.ts'
 import type { Session } from '../session.ts'
 import { type Opening, PageSource, type ReaderPage } from './page-source.ts'
@@ -28,9 +29,7 @@ export interface StreamReader<T = Body> extends AsyncIterableIterator<StreamMess
   position(): Promise<string>
 }
 
-const DONE = { done: true, value: undefined } as const
-
-export class Reader<T> implements StreamReader<T> {
+export class Reader<T> extends EndableIterator<StreamMessage<T>> implements StreamReader<T> {
   readonly #name: string
   readonly #read: ReadSettings
   readonly #source: PageSource
@@ -58,6 +57,7 @@ export class Reader<T> implements StreamReader<T> {
   #afterPage: ReadSettings['onCurrent']
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings) {
+    super()
     const { signal } = read
     this.#name = name
     this.#read = read
@@ -86,21 +86,12 @@ export class Reader<T> implements StreamReader<T> {
         .finally(() => {
           this.#filling = undefined
         })
-      await this.#filling
+      await this.untilReturn(this.#filling)
     }
     return DONE
   }
 
-  async return(): Promise<IteratorResult<StreamMessage<T>, undefined>> {
-    this.#end()
-    return DONE
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
+  protected leave(): void {
     this.#end()
   }
 

@@ -5,6 +5,7 @@ import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
 import { notAStoreText, type StoredValue, type StoreKeys } from '../../wire/model/stream.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
+import { endable, type WithEnd } from '../base/endable-iterator.ts'
 import { flag } from '../base/option-values.ts'
 import { isOptions, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -220,9 +221,17 @@ export class Store<T = Body, Given = T> {
    * watcher may miss a value that has been replaced, but never the last one. It fails with `OffsetGone` if it may have
    * missed a deletion. It ends with its signal, and when the client is closed.
    */
-  async *watch(
+  watch(
     keys?: string | { readonly prefix: string },
     options?: StoreWatchOptions,
+  ): AsyncGenerator<StoreChange<T>, void> {
+    return endable((withEnd) => this.#watch(keys, options, withEnd))
+  }
+
+  async *#watch(
+    keys: string | { readonly prefix: string } | undefined,
+    options: StoreWatchOptions | undefined,
+    withEnd: WithEnd,
   ): AsyncGenerator<StoreChange<T>, void> {
     rejectUnknown('watch', options, ['onCurrent', 'signal'], 'second')
     const { onCurrent, signal } = options ?? {}
@@ -231,7 +240,7 @@ export class Store<T = Body, Given = T> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({
       key: isOptions(keys) ? undefined : keys,
-      signal,
+      signal: withEnd(signal),
     })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
       // This query only checks that the name belongs to a store, since the stream reader below accepts any stream.
