@@ -58,6 +58,10 @@ export class ServerSocket {
     return this.#socket.isInProcess ?? false
   }
 
+  get blockedMsMax(): number | undefined {
+    return this.#socket.blockedMsMax
+  }
+
   send(frame: Uint8Array): void {
     this.#socket.send(frame)
   }

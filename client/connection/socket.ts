@@ -7,8 +7,10 @@
 export interface Socket {
   /** The bytes received so far, including those of an incomplete frame. Absent if the platform does not report them. */
   readonly bytesRead?: number | undefined
-  /** True if the node runs in this process, and so keeps the session however long the client is silent. */
+  /** True if the node runs in this process, and so does not take a silent client for a dead one. */
   readonly isInProcess?: boolean
+  /** Set if such a node closes the socket when the client's event loop is blocked for this many milliseconds. */
+  readonly blockedMsMax?: number | undefined
   /** Sends a frame. Never throws, and does nothing after the close. The socket takes ownership of the bytes. */
   send(frame: Uint8Array): void
   /** True if `send` keeps no reference to frames above 1 KiB, so that the client may reuse their buffers. */

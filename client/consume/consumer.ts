@@ -8,7 +8,8 @@
  * 2. Dispatching pauses when the client sends a hello frame to re-attach its session. It resumes when the cluster has
  *    confirmed that this client still holds the buffered messages.
  * 3. The hello frame lists the deliveries that the client holds. The cluster requeues any delivery that arrives later.
- * 4. A message is not dispatched if too little of its lease may be left. The lease is renewed first.
+ * 4. No application code starts on a message unless `#holds` has just accepted it. If too little of its lease may be
+ *    left, the lease is renewed first.
  * 5. Dispatching also pauses after a long block of the event loop, during which the node may have detached the session,
  *    and while an embedded node has no leader.
  */
@@ -90,6 +91,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #reportsStarts = false
   #isSuspended = false
   #isRenewing = false
+  /** The dispatched messages whose start waits for the cluster, each with the function that ends the wait. */
+  #asking: Map<OpenDelivery, () => void> | undefined
   #idle: (() => void)[] = []
 
   constructor(settings: ConsumerSettings, settles: SettleSender, clock: Clock, callbacks: ConsumerCallbacks) {
@@ -183,18 +186,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
    * consumer.
    */
   take(waiting = this.#buffer): Delivery | undefined {
-    if (this.#isUnconfirmed || this.#isStopped) return undefined
+    if (this.#isStopped) return undefined
     const nowMs = this.#clock.now()
-    if (this.#open.size > 0 && this.#isAttached && this.#blocks !== this.#settles.silence.countBlocks(nowMs)) {
-      this.#isUnconfirmed = true
-      this.revalidate()
-      return undefined
-    }
     for (let delivery = waiting.first; delivery !== undefined; delivery = waiting.first) {
-      if (delivery.isOpen && !this.#leases.isEnough(delivery, nowMs)) {
-        void this.#renewBuffer()
-        return undefined
-      }
+      if (delivery.isOpen && !this.#holds(delivery, nowMs)) return undefined
       waiting.shift()
       if (!delivery.isOpen) continue
       this.#leases.onDispatch(delivery, nowMs)
@@ -206,6 +201,38 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       return delivery
     }
     return undefined
+  }
+
+  untilHeld(delivery: Delivery, nowMs: number): Promise<void> | undefined {
+    // Its signal is aborted, so it must not start even if the cluster would still renew it.
+    if (delivery.isExpired) this.discard(delivery)
+    if (!delivery.isOpen || this.#holds(delivery, nowMs)) return undefined
+    return new Promise((resolve) => {
+      this.#asking ??= new Map()
+      this.#asking.set(delivery, resolve)
+    })
+  }
+
+  /**
+   * The check before every start of application code on a delivery (ADR 86). If the client may have lost it, asks the
+   * cluster and returns false. `#resume` follows the answer.
+   */
+  #holds(delivery: Delivery, nowMs: number): boolean {
+    if (!this.#isAttached || this.#isUnconfirmed) return false
+    if (this.#blocks !== this.#settles.silence.countBlocks(nowMs)) {
+      this.#isUnconfirmed = true
+      this.revalidate()
+      return false
+    }
+    if (this.#leases.isEnough(delivery, nowMs)) return true
+    void this.#renewUnstarted(delivery)
+    return false
+  }
+
+  #resume(): void {
+    for (const resolve of this.#asking?.values() ?? []) resolve()
+    this.#asking = undefined
+    this.#callbacks.ready()
   }
 
   forward(delivery: Delivery): ForwardedDelivery {
@@ -381,6 +408,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       return
     }
     const generation = ++this.#generation
+    this.#leases.doubt()
     this.#leases.start()
     const isExtended = this.settings.extendMaxMs > 0
     // With `autoExtend: false`, renew only the leases of buffered messages, and not of those being handled.
@@ -388,7 +416,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     void this.#leases.renew(renewed).then(() => {
       if (!this.#isAttached || generation !== this.#generation) return
       this.#isUnconfirmed = false
-      this.#callbacks.ready()
+      this.#resume()
     })
   }
 
@@ -462,13 +490,16 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     if (this.#dispatched > 0) await new Promise<void>((resolve) => this.#idle.push(resolve))
   }
 
-  /** Behind slow handlers, buffered messages may have waited so long that the cluster has already requeued them. */
-  async #renewBuffer(): Promise<void> {
+  /** Renews `next` and the buffered messages. They may have waited so long that the cluster has requeued them. */
+  async #renewUnstarted(next: Delivery): Promise<void> {
     if (this.#isRenewing) return
     this.#isRenewing = true
-    await this.#leases.renew(this.#open.values().filter(({ dispatchedMs }) => dispatchedMs === undefined))
+    // The other messages of a batch ask in this turn too, and share the renewal.
+    if (next.dispatchedMs !== undefined) await undefined
+    const isUnstarted = (each: OpenDelivery) => each.dispatchedMs === undefined || this.#asking?.has(each) === true
+    await this.#leases.renew(this.#open.values().filter(isUnstarted))
     this.#isRenewing = false
-    this.#callbacks.ready()
+    this.#resume()
   }
 
   children({ row: { session, sequence } }: Delivery): Promise<Children> {
@@ -506,6 +537,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #release(delivery: OpenDelivery): void {
     if (!this.#open.delete(delivery.number)) return
     if (delivery.dispatchedMs !== undefined) this.#dispatched--
+    this.#asking?.get(delivery)?.()
     if (delivery.owner !== undefined) delivery.owner.release(delivery)
   }
 

@@ -12,13 +12,15 @@
  *
  * Invariants:
  * 1. A renewal never shortens a lease that was requested before.
- * 2. The lease is valid at least until `confirmedUntilMs`, which is counted from before the renewal was sent.
+ * 2. The lease is valid at least until `confirmedUntilMs`, which is counted from before the renewal was sent, or
+ *    from the earliest time at which the cluster may have assigned the message (ADR 86).
  */
 import { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
+import { PAUSE_MS_MIN } from '../connection/heartbeat.ts'
 import type { Delivery, LeaseSettings } from '../message/delivery.ts'
 import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import type { SettleSender } from './settle-sender.ts'
@@ -39,6 +41,8 @@ const LATE_EXTENSION_MS_MAX = 120_000
  * reach the cluster before the lease expires.
  */
 const REMAINING_SHARE_MIN = 1 / 4
+/** A lease is renewed on arrival if more than this share of it may have passed. The timer could come too late for it. */
+const AGE_SHARE_MAX = 1 / 4
 /**
  * With `autoExtend: false`: if more than this share of the lease has passed before the handler starts, the message gets
  * a full lease again.
@@ -78,6 +82,10 @@ export class LeaseRenewal {
   readonly #clock: Clock
   readonly #holder: LeaseHolder
   readonly #expiries: Deadlines
+  /** No delivery is older than its consumer. */
+  readonly #createdMs: number
+  /** How often the leases were in doubt. A renewal confirms nothing if this has changed since it was sent. */
+  #doubts = 0
   #lastTickMs = 0
   /**
    * The number of the latest delivery when the renewal timer last fired. Deliveries with higher numbers have just
@@ -97,6 +105,7 @@ export class LeaseRenewal {
     this.#settles = settles
     this.#clock = clock
     this.#holder = holder
+    this.#createdMs = clock.now()
     this.#expiries = new Deadlines(clock, (nowMs) => this.#expire(nowMs))
   }
 
@@ -107,13 +116,29 @@ export class LeaseRenewal {
     this.#claim = NO_CLAIM
   }
 
+  /** Dates the deliveries of one frame. They may have waited in the node, in the network, or in this process's socket. */
   arrived(deliveries: readonly Delivery[]): void {
-    const untilMs = this.#clock.now() + this.#settings.visibilityTimeoutMs
+    const { visibilityTimeoutMs } = this.#settings
+    const { earliestSentMs, pauseMsMax } = this.#settles.silence
+    const nowMs = this.#clock.now()
+    const sinceMs = nowMs - Math.max(this.#createdMs, earliestSentMs - (deliveries[0]?.row.waitedMs ?? 0))
+    const ageMs = sinceMs < PAUSE_MS_MIN ? 0 : sinceMs
+    const untilMs = nowMs + visibilityTimeoutMs
+    const confirmedUntilMs = ageMs > pauseMsMax ? Number.NEGATIVE_INFINITY : untilMs - ageMs
     for (const delivery of deliveries) {
-      delivery.confirmedUntilMs = untilMs
+      delivery.confirmedUntilMs = confirmedUntilMs
       delivery.requestedUntilMs = untilMs
     }
+    if (ageMs > visibilityTimeoutMs * AGE_SHARE_MAX) void this.renew(deliveries)
     if (this.#cancelTick === undefined) this.start()
+  }
+
+  /** Forgets all confirmations, because the cluster may have requeued deliveries before their leases ended. */
+  doubt(): void {
+    this.#doubts++
+    for (const delivery of this.#holder.openDeliveries()) {
+      if (!(delivery instanceof ForwardedDelivery)) delivery.confirmedUntilMs = Number.NEGATIVE_INFINITY
+    }
   }
 
   isEnough({ confirmedUntilMs }: Delivery, nowMs: number): boolean {
@@ -159,9 +184,7 @@ export class LeaseRenewal {
 
   /** Extends a lease at the application's request. The extended lease lasts even if the connection is lost. */
   async extend(delivery: Delivery, ms: number): Promise<void> {
-    const nowMs = this.#clock.now()
-    await this.#settles.settle(this.#extension(delivery, ms, nowMs, SettleOutcome.kept))
-    delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + ms)
+    await this.#settles.settle(this.#extension(delivery, ms, this.#clock.now(), SettleOutcome.kept))
   }
 
   /**
@@ -172,6 +195,7 @@ export class LeaseRenewal {
     const last = deliveries[deliveries.length - 1]
     if (last === undefined) return
     const nowMs = this.#clock.now()
+    const doubts = this.#doubts
     for (const delivery of deliveries) {
       if (delivery !== last) this.#settles.add(this.#renewal(delivery, forMs, nowMs))
     }
@@ -181,6 +205,7 @@ export class LeaseRenewal {
       // `LeaseLost` concerns only the last delivery in the list. The cluster has still answered the other renewals.
       if ((error as MeshError).code !== 'LeaseLost') return
     }
+    if (doubts !== this.#doubts) return
     for (const delivery of deliveries) {
       if (delivery instanceof ForwardedDelivery) continue
       delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + forMs)

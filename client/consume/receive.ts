@@ -12,8 +12,7 @@ import { aborted, onAbort } from '../base/abort.ts'
 import { delay, integer, positive } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { within } from '../base/timeouts.ts'
-import type { Delivery } from '../message/delivery.ts'
-import { EXTEND_MAX_MS } from '../message/delivery.ts'
+import { type Delivery, EXTEND_MAX_MS, untilAllHeld } from '../message/delivery.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Message } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
@@ -288,9 +287,13 @@ class Receive implements ConsumerCallbacks {
   #late(): void {
     const messages = this.#takeAll()
     if (messages.length > 0) return this.#answer(messages)
+    this.#fail(this.#lateError())
+  }
+
+  #lateError(): MeshError {
     const { code, message } = this.#context.problem()
     const problem = `receive from '${this.#queue}': no answer before the deadline; ${message}`
-    this.#fail(new MeshError(code, problem, { outcome: 'unknown' }))
+    return new MeshError(code, problem, { outcome: 'unknown' })
   }
 
   #answer(messages: Delivery[]): void {
@@ -298,9 +301,24 @@ class Receive implements ConsumerCallbacks {
     this.#isAnswered = true
     this.#cancelDeadline()
     this.#unwatch()
-    this.#resolve(validated(messages, this.#settings.schema))
+    const validation = validated(messages, this.#settings.schema)
+    this.#resolve(validation instanceof Promise ? validation.then(() => this.#stillHeld(messages)) : messages)
     if (messages.length > 0) void this.#endWhenSettled(isComplete)
     else this.#end()
+  }
+
+  /** Leaves out the messages that were lost during an asynchronous validation. */
+  async #stillHeld(messages: readonly Delivery[]): Promise<Delivery[]> {
+    const { clock, commandTimeoutMs } = this.#context
+    const deadlineMs = clock.now() + commandTimeoutMs
+    for (;;) {
+      const asking = untilAllHeld(messages, clock.now())
+      if (asking === undefined) return messages.filter(({ isOpen }) => isOpen)
+      if (clock.now() >= deadlineMs) break
+      await within(clock, deadlineMs - clock.now(), asking)
+    }
+    this.#cancel(new MeshError('Closed', 'the receive is over'))
+    throw this.#lateError()
   }
 
   #fail(error: MeshError): void {

@@ -62,6 +62,7 @@ class Batch {
 
 interface SentFrame {
   readonly tag: number
+  readonly sentMs: number
   readonly batch: Batch
   readonly items: readonly SettleItem[]
 }
@@ -173,9 +174,10 @@ export class SettleSender {
     this.#inFlight.add(batch)
     this.#items = []
     this.#nextBatch = new Batch()
+    const sentMs = this.#context.clock.now()
     for (let i = 0; i < items.length; i += limits.frameSettlesMax) {
       for (const part of splitIntoFrames(items.slice(i, i + limits.frameSettlesMax), itemBytes)) {
-        const frame = { tag: ++this.#lastTag, batch, items: part }
+        const frame = { tag: ++this.#lastTag, sentMs, batch, items: part }
         batch.framesOpen++
         this.#frames.set(frame.tag, frame)
         send(this.#encode(frame.tag, frame.items))
@@ -199,6 +201,7 @@ export class SettleSender {
     const frame = this.#frames.get(tag)
     if (frame === undefined) return
     this.#frames.delete(tag)
+    this.silence.answered(frame.sentMs)
     const { batch } = frame
     batch.stale.push(...stale)
     if (--batch.framesOpen > 0) return

@@ -57,6 +57,11 @@ export interface DeliveryHolder {
    * first message in the buffer must belong to this consumer.
    */
   take(waiting: Deque<Delivery>): Delivery | undefined
+  /**
+   * For a message that was taken earlier, and whose handler starts only now. Returns undefined if it may start, or is no
+   * longer open. Otherwise the cluster is asked, and the caller calls again when the promise has resolved.
+   */
+  untilHeld(delivery: Delivery, nowMs: number): Promise<void> | undefined
   /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
   settleQuietly(delivery: Delivery, settlement: Settlement): void
@@ -96,6 +101,18 @@ class RemovedError extends MeshError {
   constructor() {
     super('LeaseLost', 'the message was removed from its queue', { outcome: 'not-applied' })
   }
+}
+
+/** Like `DeliveryHolder.untilHeld`, for messages that start together. */
+export function untilAllHeld(deliveries: readonly Delivery[], nowMs: number): Promise<unknown> | undefined {
+  let waits: Promise<void>[] | undefined
+  for (const delivery of deliveries) {
+    const wait = delivery.holder.untilHeld(delivery, nowMs)
+    if (wait === undefined) continue
+    waits ??= []
+    waits.push(wait)
+  }
+  return waits && Promise.all(waits)
 }
 
 const nothing = new Uint8Array(0)

@@ -5,11 +5,12 @@
 import { Deque } from '../../wire/collections/deque.ts'
 import { isObject } from '../../wire/guards.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Delivery } from '../message/delivery.ts'
+import { type Delivery, untilAllHeld } from '../message/delivery.ts'
 import { PermanentError } from '../message/settlement.ts'
 import type { BatchSettings } from './subscribe-options.ts'
 
 interface BatchOwner {
+  readonly queue: string | undefined
   /** Handles a batch. Never rejects. */
   run(batch: Delivery[]): Promise<void>
   /** Called when there is room for further messages. */
@@ -27,6 +28,8 @@ export class Batcher {
   #growing: Delivery[] = []
   #isDue = false
   #running = 0
+  /** True while the next batch waits for the cluster to confirm its leases. */
+  #isAsking = false
   #cancelWait = () => {}
 
   constructor(settings: BatchSettings, clock: Clock, owner: BatchOwner) {
@@ -40,12 +43,12 @@ export class Batcher {
    * validated one at a time, which keeps their order.
    */
   get hasRoom(): boolean {
-    return this.#running < this.#settings.concurrency && !this.#owner.isValidating()
+    return this.#running < this.#settings.concurrency && !this.#isAsking && !this.#owner.isValidating()
   }
 
   /** A message that may have failed is a batch of its own, so that it cannot use up the attempts of others. */
   add(delivery: Delivery): void {
-    const isAlone = delivery.attempt > 1 && delivery.row.neverFailed !== true
+    const isAlone = mayHaveFailed(delivery, this.#owner.queue)
     if (isAlone) this.#endBatch()
     const size = this.#growing.push(delivery)
     if (isAlone || size === this.#settings.max) this.#endBatch()
@@ -90,7 +93,10 @@ export class Batcher {
   }
 
   #start(): void {
-    while (this.#running < this.#settings.concurrency && this.#complete.size > 0) {
+    while (this.#running < this.#settings.concurrency && this.#complete.size > 0 && !this.#isAsking) {
+      // A batch may have waited for further messages or for a handler, and the process may have paused meanwhile.
+      const asking = untilAllHeld(this.#complete.first!, this.#clock.now())
+      if (asking !== undefined) return void this.#startAfter(asking)
       const batch = this.#complete.shift()!.filter(({ isOpen }) => isOpen)
       if (batch.length === 0) continue
       this.#running++
@@ -101,6 +107,21 @@ export class Batcher {
       })
     }
   }
+
+  async #startAfter(asking: Promise<unknown>): Promise<void> {
+    this.#isAsking = true
+    await asking
+    this.#isAsking = false
+    this.#start()
+    this.#owner.dispatch()
+  }
+}
+
+/** A redrive resets the attempts, so only its records show that a message has failed in this queue before. */
+function mayHaveFailed({ attempt, row }: Delivery, queue: string | undefined): boolean {
+  if (attempt > 1 && row.neverFailed !== true) return true
+  if (row.deaths === undefined) return false
+  return row.deaths.some((death) => death.queue === queue && (death.reason === 'failed' || death.reason === 'rejected'))
 }
 
 /**

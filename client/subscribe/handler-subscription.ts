@@ -25,6 +25,7 @@ export class HandlerSubscription extends BaseSubscription {
     this.#batcher =
       batch &&
       new Batcher(batch, context.clock, {
+        queue: settings.queue,
         run: (deliveries) => this.#handleBatch(deliveries),
         dispatch: () => this.dispatch(),
         isValidating: () => this.validating > 0,

@@ -164,11 +164,14 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     const validating = delivery.validate(schema)
     if (validating === undefined) return this.#validated(delivery)
     this.validating++
-    void validating.then(() => {
+    const start = (): void => {
+      const asking = delivery.holder.untilHeld(delivery, this.context.clock.now())
+      if (asking !== undefined) return void asking.then(start)
       this.validating--
       this.#validated(delivery)
       this.dispatch()
-    })
+    }
+    void validating.then(start)
   }
 
   expired(delivery: Delivery): void {

@@ -57,6 +57,7 @@ class NodeThread {
   readonly #ports = new Set<FramePort>()
   #statusCalls = 0
   #status: unknown
+  readonly #blockedMsMax: number
   #hasStarted = false
   #endClaim: (() => void) | undefined
   #failure: unknown
@@ -65,6 +66,7 @@ class NodeThread {
   #stopped: Promise<void> | undefined
 
   constructor({ logger, ...options }: BaseNodeOptions, blockedMsMax: number) {
+    this.#blockedMsMax = blockedMsMax
     this.#logger = isLogger(logger) ? adaptIfPino(logger) : undefined
     const forwardsLog = this.#logger !== undefined
     const packed = pack(forwardsLog ? options : { ...options, logger })
@@ -89,7 +91,15 @@ class NodeThread {
     this.#worker.postMessage({ type: 'connect', end: nodes }, [nodes.port])
     nextTick(() => port.open && handlers.onOpen())
     const close = () => port.close()
-    return { isInProcess: true, send: (frame) => port.send(frame), flush: port.flush, soon, close, terminate: close }
+    return {
+      isInProcess: true,
+      blockedMsMax: this.#blockedMsMax,
+      send: (frame) => port.send(frame),
+      flush: port.flush,
+      soon,
+      close,
+      terminate: close,
+    }
   }
 
   call(method: string, values: readonly unknown[]): Promise<unknown> {

@@ -8,9 +8,9 @@
  * Delivery numbers are consecutive, from the first on. The publisher's session and sequence identify the message.
  *
  * Extras are optional fields that most messages do not have, in a MessagePack map. The map is present only if the frame
- * has such a field. `fence` and `keepsResults` apply to all messages of the frame. Each other extra is an array with a
- * value for each row, which is null for messages without the field. Clients ignore unknown extras, and clients of
- * release 0.1.0 do not read beyond the last message.
+ * has such a field. `fence`, `keepsResults` and `waitedMs` apply to all messages of the frame. Each other extra is an
+ * array with a value for each row, which is null for messages without the field. Clients ignore unknown extras, and
+ * clients of release 0.1.0 do not read beyond the last message.
  */
 import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
@@ -24,6 +24,8 @@ const HEADER_BYTES = 28
 const ROW_BYTES = 32
 /** The offset of the field `end` within a delivery's row of 32 bytes. That field says where the message ends. */
 const END_AT = 24
+/** A shorter wait in the node is not sent, so that most frames need no extras. */
+const WAITED_MS_MIN = 100
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const nothing = new Uint8Array(0)
@@ -40,6 +42,8 @@ export interface IncomingDelivery extends OutgoingDelivery {
    * (job-reports.ts).
    */
   readonly keepsResults?: boolean | undefined
+  /** How much of the lease had passed when the node sent the delivery, milliseconds. Undefined if that was very little. */
+  readonly waitedMs?: number | undefined
 }
 
 /** The optional fields of a delivery, each with the function that validates its value. */
@@ -64,6 +68,7 @@ export function encodeDeliverFrame(
   deliveries: readonly OutgoingDelivery[],
   fence?: number,
   keepsResults = false,
+  waitedMs = 0,
 ): ByteParts {
   const topics = new Map<string, number>()
   const topicBytes: Uint8Array[] = []
@@ -104,23 +109,25 @@ export function encodeDeliverFrame(
     view.setUint16(at + 30, delivery.attempt, true)
     at += ROW_BYTES
   }
-  parts.push(encodeExtras(deliveries, fence, keepsResults))
+  parts.push(encodeExtras(deliveries, fence, keepsResults, waitedMs))
   return parts
 }
 
 /**
- * The optional fields at the end of a deliver frame. `fence` and `keepsResults` apply to the whole frame. Each other
- * field is an array with one value for each delivery.
+ * The optional fields at the end of a deliver frame. `fence`, `keepsResults` and `waitedMs` apply to the whole frame.
+ * Each other field is an array with one value for each delivery.
  */
-type Extras = { fence?: number; keepsResults?: boolean } & { [name in RowExtra]?: unknown[] }
+type Extras = { fence?: number; keepsResults?: boolean; waitedMs?: number } & { [name in RowExtra]?: unknown[] }
 
 function encodeExtras(
   deliveries: readonly OutgoingDelivery[],
   fence: number | undefined,
   keepsResults: boolean,
+  waitedMs: number,
 ): Uint8Array {
   const extras: Extras = fence === undefined ? {} : { fence }
   if (keepsResults) extras.keepsResults = true
+  if (waitedMs >= WAITED_MS_MIN) extras.waitedMs = Math.ceil(waitedMs)
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
     const { deaths, key, priority, exchange, dispatchTopic, partition, offset, neverFailed } = deliveries[row]!
@@ -189,6 +196,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             message,
             fence: extras.fence,
             keepsResults: extras.keepsResults,
+            waitedMs: extras.waitedMs,
             deaths: valueAt(extras.deaths, i),
             key: valueAt(extras.key, i),
             priority: valueAt(extras.priority, i),
@@ -220,7 +228,9 @@ function readExtras(bytes: Uint8Array): Extras {
   if (typeof extras !== 'object' || extras === null) {
     throw new RangeError('the deliver frame has data after its messages that is not a map')
   }
-  const { fence } = extras
+  const { fence, waitedMs } = extras
+  if (waitedMs !== undefined && !Number.isFinite(waitedMs))
+    throw new RangeError('the wait of a deliver frame is not a number')
   if (fence !== undefined && !Number.isSafeInteger(fence))
     throw new RangeError('the fence of a deliver frame is not a number')
   for (const name of rowExtraNames) {

@@ -60,6 +60,30 @@ it.each([Error, PermanentError])('only the message that causes a batch to throw 
   expect(await deadBodies()).toEqual([1])
 })
 
+it('messages that died in a batch come back one at a time, and share a batch in the dead-letter queue', async () => {
+  const { mesh, caller, queue, batches, note, deadBodies } = await filled(3, { maxAttempts: 1 })
+  const handler = (messages: Message<number>[]) => {
+    note(messages)
+    if (messages.some(({ body }) => body === 1)) throw new Error('bad row')
+  }
+  await queue.consume(handler, { batch: { max: 3 } })
+  await mesh.advance(100)
+  const looked: number[] = []
+  const look = (messages: Message[]) => {
+    looked.push(messages.length)
+    throw new RetryAfterError(1)
+  }
+  const inspector = await caller.queue('meshmq.dead-letters').consume(look, { batch: { max: 3 } })
+  await mesh.advance(0)
+  await inspector.close()
+  await mesh.advance(100)
+  expect(looked).toEqual([3])
+  await queue.redrive({ own: true })
+  await mesh.advance(100)
+  expect(batches).toEqual([[0, 1, 2], [0], [1], [2]])
+  expect(await deadBodies()).toEqual([1])
+})
+
 it('each message gets the outcome that the handler sets for it, and the others are acknowledged', async () => {
   const { mesh, queue, sent, batches, note, deadBodies } = await filled(4, { results: { ttlMs: 60_000 } })
   const handler = async (messages: Message<number>[]) => {

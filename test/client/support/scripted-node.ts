@@ -153,7 +153,7 @@ export class ScriptedSocket {
     consumer: number,
     first: number,
     bodies: readonly unknown[],
-    { fence, ...fields }: Partial<IncomingDelivery> = {},
+    { fence, waitedMs, ...fields }: Partial<IncomingDelivery> = {},
   ): void {
     const deliveries = bodies.map((body, i) => ({
       session: 8192,
@@ -164,7 +164,7 @@ export class ScriptedSocket {
       message: encodeMessage(body, undefined),
       ...fields,
     }))
-    this.give(joinParts(encodeDeliverFrame(0, consumer, first, deliveries, fence)))
+    this.give(joinParts(encodeDeliverFrame(0, consumer, first, deliveries, fence, false, waitedMs)))
   }
 
   receive(frame: Uint8Array): void {

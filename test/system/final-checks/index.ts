@@ -1,5 +1,6 @@
 /** The final checks, one of which ends each run. */
 import type { TrialKind } from '../features.ts'
+import { pausesWorkers } from '../paused-workers/check.ts'
 import type { FinalCheckKind } from '../swarm.ts'
 import { breaksSockets, forcesInstall, killsAllClients, killsConsumers } from './clients.ts'
 import type { CheckContext, FinalCheck } from './context.ts'
@@ -10,7 +11,8 @@ const finalChecks: Readonly<Record<FinalCheckKind, FinalCheck>> = {
   calm: staysIdle,
   rejoin: cutsFollowerOff,
   deadLeader: killsLeader,
-  deadClients: killsAllClients,
+  // The workers then have the cluster to themselves, which keeps their run cheap.
+  deadClients: (context) => killsAllClients(context).then(() => pausesWorkers(context)),
   reconnect: breaksSockets,
   deadConsumers: killsConsumers,
   install: forcesInstall,
