@@ -24,6 +24,8 @@ const UNCOUNTED_BYTES_MAX = 64 * 1024
  */
 const BURST_MS = 1_000
 const BURST_FACTOR = 2
+/** The same time for replies. It is longer, since further replies can wait, and a client may pause to collect garbage. */
+const REPLY_MS = 3_000
 /** A client's time for its replies begins anew whenever it has read this much. */
 const PROGRESS_BYTES = 1024 * 1024
 /** The interval at which a read that waits looks for room, milliseconds. */
@@ -62,6 +64,7 @@ export class SendBudget extends MemoryBudget {
   readonly #payloads = new Map<Uint8Array, number>()
   #sharedBytes = 0
   #isCheckScheduled = false
+  #room: Promise<void> | undefined
 
   constructor(clock: Clock, clientBufferBytesMax = 0) {
     super(Math.max(BYTES_MIN, CLIENT_BUFFERS * clientBufferBytesMax))
@@ -84,11 +87,22 @@ export class SendBudget extends MemoryBudget {
 
   /** Returns a promise while the budget `isCrowded`. The wait ends, since those clients read or are disconnected. */
   untilRoom(): Promise<void> | undefined {
-    return this.isCrowded ? this.#makeRoom() : undefined
+    if (!this.isCrowded) return undefined
+    this.#room ??= this.#makeRoom()
+    return this.#room
   }
 
   async #makeRoom(): Promise<void> {
-    for (; this.isCrowded; this.#dropListeners()) await pause(this.#clock, ROOM_CHECK_MS)
+    while (this.isCrowded) {
+      const dueMs = this.#clock.now() + ROOM_CHECK_MS
+      await pause(this.#clock, ROOM_CHECK_MS)
+      // A node that was stalled has written nothing, so that time does not count against its clients.
+      const nowMs = this.#clock.now()
+      for (const listener of this.#listeners.values())
+        listener.sinceMs = Math.min(nowMs, listener.sinceMs + nowMs - dueMs)
+      this.#dropListeners()
+    }
+    this.#room = undefined
   }
 
   /** Whether the budget is full of output for which clients can be disconnected. */
@@ -139,11 +153,11 @@ export class SendBudget extends MemoryBudget {
     }
     const nowMs = this.#clock.now()
     const ageOf = ({ sinceMs }: Listener) => Math.min(nowMs - sinceMs, BURST_MS)
-    // First drop the listeners that have not read for `BURST_MS`, as far as they alone take more than half of the budget.
+    // First drop the listeners that have not read in time, as far as they alone take more than half of the budget.
     let allowed = this.bytesMax / 2
     for (const [share, listener] of [...this.#listeners].sort(([a], [b]) => b.pushedBytes - a.pushedBytes)) {
       if (!holdMoreThan(allowed)) break
-      if (ageOf(listener) < BURST_MS) allowed += share.pushedBytes
+      if (nowMs - listener.sinceMs < (listener.isReply ? REPLY_MS : BURST_MS)) allowed += share.pushedBytes
       else drop(share, listener)
     }
     // If the unread bytes still exceed what a burst may take, drop listeners of any age until the rest fits. Their bytes

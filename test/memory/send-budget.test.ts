@@ -1,4 +1,5 @@
 /** Which clients wait, and which listeners are disconnected, while the node's budget for unsent bytes is full. */
+import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { SendBudget, SendShare } from '../../node/base/send-budget.ts'
 
@@ -6,10 +7,14 @@ const MIB = 2 ** 20
 
 function setUp() {
   const deferred: (() => void)[] = []
+  const timers: (() => void)[] = []
   let nowMs = 0
   const budget = new SendBudget({
     now: () => nowMs,
-    setTimer: () => () => {},
+    setTimer: (_, call) => {
+      timers.push(call)
+      return () => {}
+    },
     defer: (call) => void deferred.push(call),
   })
   const dropped: string[] = []
@@ -31,7 +36,14 @@ function setUp() {
     return dropped
   }
   const reply = (name: string, mib: number) => hold(name, mib).replied(() => dropped.push(name))
-  return { budget, hold, broadcast, reply }
+  /** Fires the timers at this time, and returns all clients that were dropped so far. */
+  const wake = async (atMs: number) => {
+    nowMs = atMs
+    for (const call of timers.splice(0)) call()
+    await setImmediate()
+    return dropped
+  }
+  return { budget, hold, broadcast, reply, wake }
 }
 
 it('lowers the limit of each client only while it is full', () => {
@@ -114,8 +126,18 @@ it('does not count the deliveries of a worker that also gets replies', () => {
 it('spares a client that goes on reading its reply', () => {
   const { hold, broadcast, reply } = setUp()
   for (const name of ['reader', 'a', 'b', 'c']) reply(name, name === 'reader' ? 60 : 40)
-  expect(broadcast(900, {}, () => void hold('reader', 58))).toEqual([])
-  expect(broadcast(1_500, { listener: 1 })).toEqual(['a', 'b'])
+  expect(broadcast(2_900, {}, () => void hold('reader', 58))).toEqual([])
+  expect(broadcast(3_500, { listener: 1 })).toEqual(['a', 'b'])
+})
+
+it('gives a client three seconds for its reply, not counting a stall of the node', async () => {
+  const { budget, reply, wake } = setUp()
+  for (const name of ['a', 'b', 'c']) reply(name, name === 'a' ? 60 : 40)
+  const room = budget.untilRoom()
+  for (let atMs = 60_000; atMs < 62_950; atMs += 50) expect(await wake(atMs)).toEqual([])
+  expect(await wake(62_950)).toEqual(['a'])
+  await room
+  expect(budget.untilRoom()).toBeUndefined()
 })
 
 it('gives replies no time beyond twice the budget and the largest, and drops the older ones first', () => {
