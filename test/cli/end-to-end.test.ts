@@ -352,7 +352,7 @@ describe('meshmq queue and cluster', () => {
     })
     await mesh('pub', 'made.by.hand', 'x', '--no-require-queue')
     expect(await statsOf('made')).toMatchObject({ ready: 1, bindings: [] })
-    expect(await mesh('queue', 'delete', 'made')).toEqual(silent)
+    expect(await mesh('queue', 'delete', 'made', '--yes')).toEqual(silent)
     await expect(statsOf('made')).rejects.toMatchObject({ code: 'NotFound' })
   })
 

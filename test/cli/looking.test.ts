@@ -104,11 +104,18 @@ describe('queue delete', () => {
     expect(await statsOf('orders')).toMatchObject({ delayed: 1 })
   })
 
+  it('keeps a queue with a message in a script without --yes', async () => {
+    await filled('orders', ['a'])
+    const { code, stderr } = await mesh('queue', 'delete', 'orders')
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/Delete the queue 'orders'.*confirm with --yes/)])
+    expect(await statsOf('orders')).toMatchObject({ ready: 1 })
+  })
+
   it.each([
     ['after a yes', ['a'], () => onTerminal('y\n', 'queue', 'delete', 'orders')],
     ['with --yes', ['a'], () => onTerminal('', 'queue', 'rm', 'orders', '--yes')],
     ['if it is empty', [], () => onTerminal('', 'queue', 'delete', 'orders')],
-    ['in a script', ['a'], () => mesh('queue', 'delete', 'orders')],
+    ['in a script, if it is empty', [], () => mesh('queue', 'delete', 'orders')],
   ])('deletes the queue %s', async (_, bodies, run) => {
     await filled('orders', bodies)
     expect(await run()).toMatchObject({ code: 0 })

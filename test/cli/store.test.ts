@@ -27,7 +27,8 @@ it('meshmq store writes, reads, lists and deletes', async () => {
     conflict,
     conflict,
   ])
-  await run('store rm s')
+  expect(await run('store rm s')).toMatchObject({ code: 2, stderr: expect.stringContaining('confirm with --yes') })
+  await run('store rm s --yes')
   expect(await client.admin.streams()).toEqual([])
 })
 

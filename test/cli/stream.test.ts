@@ -87,7 +87,7 @@ describe('the settings of a stream', () => {
     expect(await stats()).toMatchObject({ retention: 'forever', messages: 2 })
   })
 
-  it('are replaced by retention, which asks on a terminal before it lowers a limit', async () => {
+  it('are replaced by retention, which asks before it lowers a limit', async () => {
     await filled(['a', 'b', 'c'])
     const lower = ['stream', 'retention', 'orders', '--max-count']
     expect(await answering('n\n', ...lower, '2')).toMatchObject({
@@ -97,7 +97,9 @@ describe('the settings of a stream', () => {
     expect(await stats()).toMatchObject({ messages: 3 })
     expect(await answering('y\n', ...lower, '2')).toMatchObject({ code: 0 })
     expect(await stats()).toMatchObject({ retention: { count: 2 }, messages: 2 })
-    expect(await mesh(...lower, '1')).toEqual(silent)
+    expect(await mesh(...lower, '1')).toMatchObject({ code: 2, stderr: expect.stringContaining('confirm with --yes') })
+    expect(await stats()).toMatchObject({ messages: 2 })
+    expect(await mesh(...lower, '1', '--yes')).toEqual(silent)
     expect(await answering('', 'stream', 'retention', 'orders', '--forever')).toEqual(silent)
     expect(await stats()).toMatchObject({ retention: 'forever', messages: 1 })
   })
@@ -221,7 +223,7 @@ describe('stream read', () => {
   })
 })
 
-it('stream rm asks only on a terminal, and only if the stream has messages', async () => {
+it('stream rm asks only if the stream has messages', async () => {
   const remove = ['stream', 'rm', 'orders']
   await filled(['a', 'b'])
   expect(await answering('n\n', ...remove)).toMatchObject({
@@ -233,7 +235,8 @@ it('stream rm asks only on a terminal, and only if the stream has messages', asy
   await filled([])
   expect(await answering('', ...remove)).toEqual(silent)
   await filled(['a'])
-  expect(await mesh(...remove)).toEqual(silent)
+  expect(await mesh(...remove)).toMatchObject({ code: 2, stderr: expect.stringContaining('confirm with --yes') })
+  expect(await mesh(...remove, '--yes')).toEqual(silent)
   expect(await mesh(...remove)).toMatchObject({ code: 1, stderr: expect.stringContaining('NotFound') })
 })
 

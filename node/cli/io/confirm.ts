@@ -5,7 +5,8 @@ import { MeshError } from '../../../wire/errors.ts'
 
 /** Resolves on yes, and rejects on any other answer or if standard input is not a terminal. */
 export async function confirm(question: string): Promise<void> {
-  if (!process.stdin.isTTY) throw new MeshError('Validation', 'standard input is not a terminal: confirm with --yes')
+  if (!process.stdin.isTTY)
+    throw new MeshError('Validation', `${question} Standard input is not a terminal: confirm with --yes`)
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   try {
     // Ctrl-C and Ctrl-D close the terminal. Depending on the version of Node, the question then rejects or never ends.

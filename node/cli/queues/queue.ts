@@ -107,10 +107,7 @@ async function deleteQueue(name: string, options: SessionOptions & { readonly ye
   await withClient(options, async (client) => {
     const { ready, delayed, unsettled, blocked = 0 } = await client.queue(name).stats({ consistent: true })
     const count = ready + delayed + unsettled + blocked
-    // Ask for confirmation only on a terminal, unlike `purge`: scripts for earlier releases delete without `--yes`.
-    if (count > 0 && !options.yes && process.stdin.isTTY) {
-      await confirm(`Delete the queue '${name}' with its ${count} messages?`)
-    }
+    if (count > 0 && !options.yes) await confirm(`Delete the queue '${name}' with its ${count} messages?`)
     await client.queue(name).delete()
   })
 }

@@ -129,8 +129,7 @@ function watchKeys(name: string, prefix: string | undefined, options: Flags): Pr
 function dropStore(name: string, options: Flags): Promise<void> {
   return withStore(name, options, async (store) => {
     const { keys } = await store.stats({ consistent: true })
-    if (keys > 0 && !options.yes && process.stdin.isTTY)
-      await confirm(`Delete the store '${name}' with its ${keys} keys?`)
+    if (keys > 0 && !options.yes) await confirm(`Delete the store '${name}' with its ${keys} keys?`)
     await store.drop()
   })
 }

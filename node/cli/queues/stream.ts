@@ -175,13 +175,13 @@ async function setRetention(name: string, options: Flags & RetentionOptions): Pr
   const retention = retentionOf(options)
   await withClient(options, async (client) => {
     const stream = client.stream(name)
-    const stats = !options.yes && process.stdin.isTTY ? await stream.stats({ consistent: true }) : undefined
-    if (stats !== undefined && stats.messages > 0 && keepsLess(retention, stats.retention)) {
+    const stats = await stream.stats({ consistent: true })
+    if (!options.yes && stats.messages > 0 && keepsLess(retention, stats.retention)) {
       const change = `from ${formatRetention(stats.retention)} to ${formatRetention(retention)}`
       await confirm(`Change the retention of '${name}' ${change}, and delete the messages that it does not keep?`)
     }
     await stream.setRetention(retention)
-    const source = policyText(stats?.policies, 'ageMs') ?? policyText(stats?.policies, 'bytes')
+    const source = policyText(stats.policies, 'ageMs') ?? policyText(stats.policies, 'bytes')
     if (source !== undefined) printNote(`the limits of the ${source} take precedence`)
   })
 }
@@ -191,9 +191,9 @@ async function deleteStream(name: string, options: Flags): Promise<void> {
   await withClient(options, async (client) => {
     const { messages, delayed } = await client.stream(name).stats({ consistent: true })
     const count = messages + delayed
-    if (name === VALUE_STORE && !options.yes && process.stdin.isTTY) {
+    if (name === VALUE_STORE && !options.yes) {
       await confirm(`'${name}' holds the keys of Redis clients, such as all jobs of BullMQ. Delete them all?`)
-    } else if (count > 0 && !options.yes && process.stdin.isTTY) {
+    } else if (count > 0 && !options.yes) {
       await confirm(`Delete the stream '${name}' with its ${count} messages?`)
     }
     await client.stream(name).delete()
