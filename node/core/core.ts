@@ -165,7 +165,13 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       mesh: options.mesh,
     })
     this.requests = this.#makeRequests()
-    this.readiness = new Readiness({ config, clock: options.clock, replica: this.replica, gateway: this.gateway })
+    this.readiness = new Readiness({
+      config,
+      clock: options.clock,
+      replica: this.replica,
+      gateway: this.gateway,
+      beforeServing: () => this.memory.check(),
+    })
     this.report = this.#makeReport()
     this.members = this.#makeMemberQueries()
     this.#divergenceGuard = new DivergenceGuard({

@@ -12,6 +12,8 @@ export interface ReadinessOptions {
   readonly clock: Clock
   readonly replica: Replica
   readonly gateway: Gateway
+  /** Called before the node begins to serve, so that its own commands precede those of its clients. */
+  readonly beforeServing: () => void
 }
 
 export class Readiness implements ReplicaObserver {
@@ -103,6 +105,7 @@ export class Readiness implements ReplicaObserver {
     if (!this.#options.replica.ready || this.#stopReason !== undefined) return
     this.#hasServed = true
     this.#isRemoved = false
+    this.#options.beforeServing()
     this.#options.gateway.open()
     this.#wake()
   }

@@ -78,6 +78,14 @@ it('The alarm of a node ends when it starts with a larger heap, and when it is r
   expect(cluster.scheduler.now() - sinceMs).toBeLessThan(1_500)
 })
 
+it('The first command of a client finds the size of the heaps in the state', async () => {
+  const { cluster } = await start()
+  const { memory } = cluster.leader.core!.replica.machine
+  expect(cluster.nodes.map(({ id }) => memory.heapBytesOf(id))).toEqual(
+    cluster.nodes.map(({ heap }) => heap!.limitBytes),
+  )
+})
+
 it("A learner's heap limits long scripts too, until it is removed", async () => {
   const { cluster } = await start({ nodes: 1 })
   await cluster.allowGrowth()
