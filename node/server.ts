@@ -290,6 +290,7 @@ export class Node {
         metrics,
         access: this.#core.access,
         logger: config.logger,
+        origins: new OriginGuard(config),
         cluster: this.#clusterControl(),
         publisher: this.#messagePublisher(),
         management: this.#managementSource(),

@@ -28,6 +28,7 @@ import { callerOf, checkRates, hasCredentials, rejectionFor, setChallenge } from
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
 import { hashedStatusOf } from './hashed-status.ts'
+import { hostProblemOf, mayComeFromPage, type Origins } from './host-check.ts'
 import { isManagementPath, ManagementApi } from './management/api.ts'
 import type { ManagementSource } from './management/source.ts'
 import { NodeMetrics } from './metrics.ts'
@@ -45,6 +46,8 @@ export interface AdminOptions {
   readonly metrics?: NodeMetrics
   /** Authenticates callers and checks their permissions. Default: no authentication. */
   readonly access?: Access
+  /** The web pages that may read a node without logins. Default: all. */
+  readonly origins?: Origins
   /** Runs cluster operations. Default: their routes do not exist. */
   readonly cluster?: ClusterControl
   /** Receives the audit log. Default: no audit log. */
@@ -72,8 +75,10 @@ const changeMethods = ['POST']
 
 export function createAdminHandler(source: AdminSource, options: AdminOptions = {}): AdminHandler {
   const bodies = new BodyBudget()
-  const { access = new Access([]), logger, cluster, dashboard, publisher } = options
-  const open = openRoutes(source, access, dashboard)
+  const { access = new Access([]), logger, cluster, dashboard, publisher, origins } = options
+  const hostProblem = (request: IncomingMessage) =>
+    origins && access.isOpen && mayComeFromPage(request) ? hostProblemOf(request, origins) : undefined
+  const open = openRoutes(source, dashboard, async (request) => !hostProblem(request) && maySeeStatus(request, access))
   const guarded = guardedRoutes(source, options.metrics ?? new NodeMetrics())
   const management = options.management && new ManagementApi({ source: options.management, report: source, access })
   return (request, response) => {
@@ -135,6 +140,8 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           request,
           response,
         )
+      const problem = hostProblem(request)
+      if (problem !== undefined) return sendError(response, 403, 'Forbidden', problem)
       return route?.({ url, request, response })
     }
     // A route's promise rejects only on a bug. That ends the process, like every unhandled rejection.
@@ -182,11 +189,15 @@ async function serveCaller({ request, response, access, source, permission, serv
   await serve(user)
 }
 
-function openRoutes(source: AdminSource, access: Access, dashboard: Dashboard | undefined): Record<string, Route> {
+function openRoutes(
+  source: AdminSource,
+  dashboard: Dashboard | undefined,
+  showsStatus: (request: IncomingMessage) => Promise<boolean>,
+): Record<string, Route> {
   return {
     '/': async ({ request, response }) => {
       if (dashboard?.isBuilt && acceptsHtml(request.headers.accept)) return dashboard.sendPage(request, response)
-      const info = (await maySeeStatus(request, access)) ? source.status() : undefined
+      const info = (await showsStatus(request)) ? source.status() : undefined
       const { contentType, headers, body } = renderPage(request.headers.accept, info)
       send(response, 200, contentType, body, headers)
     },

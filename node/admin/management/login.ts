@@ -1,8 +1,10 @@
 /** Authenticates a request to the management API: `Basic` by the rules of an AMQP login, or `Bearer` with a token. */
+
 import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Credentials, User } from '../../auth/access.ts'
 import { credentialsOf, rejectionFor } from '../caller.ts'
+import { hostProblemOf } from '../host-check.ts'
 import { ApiError, notAuthenticated, unavailable } from './errors.ts'
 import type { ManagedNode } from './source.ts'
 
@@ -34,25 +36,14 @@ export async function logIn(
   }
 }
 
-/**
- * Rejects requests from foreign web pages, which could otherwise use the well-known login `guest`.
- *
- * Checking `Origin` is not enough: a page whose domain resolves to this node (DNS rebinding) sends no such header. So
- * while authentication is off, the `Host` header must also be an allowed origin. Host names without a dot are exempt,
- * since they cannot be public domains.
- */
-function checkOrigin(
-  { access, source: { origins } }: ManagedNode,
-  { headers }: IncomingMessage,
-  given: Credentials,
-): void {
-  const { origin, host = '' } = headers
+/** Rejects requests from foreign web pages, which could otherwise use the well-known login `guest`. */
+function checkOrigin({ access, source: { origins } }: ManagedNode, request: IncomingMessage, given: Credentials): void {
+  const { origin, host = '' } = request.headers
   if (origin !== undefined && !origins.accepts(origin, host, access.claimsIdentity(given))) {
     throw forbidden('web pages of this origin may not use the management API')
   }
-  if (access.isOpen && host.includes('.') && !origins.accepts(`http://${host}`, host)) {
-    throw forbidden(`without users and tokens, use the node's address, or add http://${host} to its origins`)
-  }
+  const problem = access.isOpen ? hostProblemOf(request, origins) : undefined
+  if (problem !== undefined) throw forbidden(problem)
 }
 
 function forbidden(reason: string): ApiError {

@@ -5,6 +5,7 @@ import type { NodeResources } from '../../../wire/model/management/member.ts'
 import type { Access, Credentials, User } from '../../auth/access.ts'
 import type { Logger } from '../../logging/logger.ts'
 import type { Machine } from '../../machine/index.ts'
+import type { Origins } from '../host-check.ts'
 import type { AdminSource } from '../source.ts'
 
 export interface ManagementSource {
@@ -24,7 +25,7 @@ export interface ManagementSource {
   readonly logger: Logger
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
-  readonly origins: { accepts(origin: string, host: string, hasIdentity?: boolean): boolean }
+  readonly origins: Origins
   readonly hasTls: boolean
   /**
    * Converts a user name with a password or token to credentials, as the adapters do. Throws MeshError `Unauthorized`.

@@ -1,8 +1,10 @@
+import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { mayComeFromPage } from '../../../node/admin/host-check.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
-import { type CallOptions, callApi, namesOf } from './api-client.ts'
+import { type CallOptions, callApi, namesOf, openApi } from './api-client.ts'
 
 const ROOT = 'root-0123456789abcdef'
 const SHOP = 'shop-0123456789abcdef'
@@ -25,6 +27,28 @@ it('accepts only guest on an open cluster, and no foreign web page', async () =>
   expect(await statusWith({ host: 'rebound.example:7101' })).toBe(403)
   expect(await statusWith({ origin: 'http://localhost:3000' })).toBe(200)
   for (const host of ['localhost:7101', 'rabbitmq:7101', 'listed.example']) expect(await statusWith({ host })).toBe(200)
+})
+
+it("shows an open cluster's status and metrics to no page whose name resolves to the node", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({ origins: ['http://listed.example'] }, 1))
+  const ask = async (path: string, host: string) => {
+    const response = await openApi(mesh.url('n1'), '', { path, auth: null, headers: { host } })
+    return [response.statusCode, (await text(response)).match(/n1|meshmq_/) !== null]
+  }
+  for (const path of ['/status', '/metrics', '/']) {
+    expect(await ask(path, 'rebound.example:7101')).toEqual([path === '/' ? 200 : 403, false])
+    for (const host of ['127.0.0.1:7101', 'meshmq:7101', 'listed.example'])
+      expect(await ask(path, host)).toEqual([200, true])
+  }
+  expect(await ask('/readyz', 'rebound.example:7101')).toEqual([200, false])
+})
+
+it.for([
+  ['10.0.0.1', 'Prometheus/3.5.0', false],
+  ['10.0.0.1', 'Mozilla/5.0', true],
+  ['127.0.0.1', 'Prometheus/3.5.0', true],
+] as const)('takes a request to %s from %s for that of a page: %s', ([localAddress, agent, expected]) => {
+  expect(mayComeFromPage({ socket: { localAddress }, headers: { 'user-agent': agent } } as never)).toBe(expected)
 })
 
 describe('a cluster with users', () => {
