@@ -1,6 +1,7 @@
 /** The calls that build on single requests: `requestStream`, `requestAll`, and the list of responders. */
 import type { ListenerRow, ResponderInfo } from '../../wire/model/management/services.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
+import { endable } from '../base/endable-iterator.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import type { Queries } from '../connection/queries.ts'
 import type { Message } from '../message/message.ts'
@@ -45,7 +46,8 @@ export class RequestCalls {
     if (answerSchema === undefined) return stream
     const timeoutMs = options?.timeoutMs ?? this.#timeoutMs
     const { clock } = this.#context
-    return checkEach(stream, (chunk) => validAnswer(Promise.resolve(chunk), answerSchema, clock, timeoutMs, signal))
+    const check = (chunk: Message) => validAnswer(Promise.resolve(chunk), answerSchema, clock, timeoutMs, signal)
+    return endable(() => checkEach(stream, check))
   }
 
   all(topic: Topic, body: unknown, options: RequestOptions | undefined): Promise<ResponderResult[]> {

@@ -17,6 +17,7 @@ import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame, type RemovedNotice } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
+import type { Clock } from '../base/clock.ts'
 import type { SendBudget } from '../base/send-budget.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
@@ -32,6 +33,9 @@ export interface PumpOptions {
   readonly bodies: BodyReader
   readonly bindings: Bindings
   readonly logger: Logger
+  readonly clock: Clock
+  /** How long ago the leader proposed the entry that was applied last, milliseconds. */
+  readonly lagMs: () => number
   /** Nothing is sent while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
   /** Lowers `bufferBytesMax` while it is full. */
@@ -43,6 +47,8 @@ interface Outbox {
   readonly consumer: number
   readonly ordering: OrderingGroup
   readonly effects: Deliver[]
+  /** For each effect, the time of the node's clock at which its leases began. The client is told their age (ADR 86). */
+  readonly assignedMs: number[]
   /** How many deliveries of `effects[0]` were sent already. One effect may take several frames. */
   sent: number
   /** The handler errors for the dead-letter records of the next deliveries, by each error's location in the log. */
@@ -108,6 +114,7 @@ export class DeliveryPump {
   push(effect: Deliver): void {
     const outbox = this.#outboxes.get(effect.consumer) ?? this.#addOutbox(effect)
     outbox.effects.push(effect)
+    outbox.assignedMs.push(this.#options.clock.now() - Math.max(0, this.#options.lagMs()))
     outbox.ordering.turns.push(outbox)
     if (outbox.ordering.turns.size > 1) return
     this.#ready.push(outbox)
@@ -146,7 +153,7 @@ export class DeliveryPump {
   #addOutbox({ consumer, subscriptionQueue }: Deliver): Outbox {
     const key = subscriptionQueue ?? consumer
     const ordering = this.#orderingGroups.get(key) ?? { key, turns: new Deque() }
-    const outbox: Outbox = { consumer, ordering, effects: [], sent: 0, errors: new Map(), removed: [] }
+    const outbox: Outbox = { consumer, ordering, effects: [], assignedMs: [], sent: 0, errors: new Map(), removed: [] }
     this.#orderingGroups.set(key, ordering)
     this.#outboxes.set(consumer, outbox)
     return outbox
@@ -210,6 +217,7 @@ export class DeliveryPump {
         deliveries,
         fence,
         bindings.queues.keepsResults(effect),
+        this.#options.clock.now() - outbox.assignedMs[0]!,
       )
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)
@@ -261,6 +269,7 @@ export class DeliveryPump {
     const { indexes } = outbox.effects[0]!
     if (row >= indexes.length) {
       outbox.effects.shift()
+      outbox.assignedMs.shift()
       outbox.ordering.turns.shift()
       outbox.sent = 0
     }

@@ -531,6 +531,7 @@ export class Gateway implements ClientEffects {
       router: replica.router,
       bodies,
       bindings: replica.machine,
+      lagMs: () => replica.wallNow() - replica.machine.wallMs,
       requests: this.#node.requests,
       broadcastsOf: (session) => this.#node.broadcastsOf?.(session),
       queries: this.#queries,

@@ -1,18 +1,25 @@
 import { getEventListeners } from 'node:events'
 import { expect, it } from 'vitest'
 import { Client } from '../../client/client.ts'
+import { topic } from '../../client/index.ts'
 import { never, services } from './request/services.ts'
 import { watched } from './support/scene.ts'
 
 type Open = (client: Client, signal: AbortSignal, job: string) => AsyncIterator<unknown> & AsyncDisposable
 
 const slowSchema = { '~standard': { version: 1, vendor: 'test', validate: never } } as const
+const slowFeed = topic(
+  'feed',
+  { '~standard': { ...slowSchema['~standard'], validate: (value) => ({ value }) } },
+  slowSchema,
+)
 
 /** Each iterator, with the number of items that it yields before it has to wait. */
 const iterators: [string, Open, number][] = [
   ['client.status', (client) => client.status(), 0],
   ['client.subscribe', (client, signal) => client.subscribe('news', { signal }), 0],
   ['client.requestStream', (client, signal) => client.requestStream('feed', null, { signal }), 1],
+  ['client.requestStream in its schema', (client) => client.requestStream(slowFeed, null), 0],
   ['queue.consume', (client, signal) => client.queue('empty').consume({ signal }), 0],
   ['queue.watch', (client, signal, job) => client.queue('jobs').watch(job, { signal }), 1],
   ['stream.read', (client, signal) => client.stream('log').read({ follow: true, signal }), 1],

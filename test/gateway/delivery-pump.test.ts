@@ -97,7 +97,8 @@ function pumpOf(socket: SlowSocket, inMemory: readonly number[], bytes = 20, gon
     recover: (_: number, done: (isHeld: boolean) => void) => done(false),
   }
   const fail = (error: unknown) => expect.fail(String(error))
-  return { pump: new DeliveryPump(socket, pumpOptions(new BodyReader(source, fail))), reads }
+  const options = pumpOptions(new BodyReader(source, fail))
+  return { pump: new DeliveryPump(socket, options), options, reads }
 }
 
 function pumpOptions(bodies: BodyReader) {
@@ -106,6 +107,8 @@ function pumpOptions(bodies: BodyReader) {
     bodies,
     bindings: new Machine(),
     logger: silentLogger,
+    clock: { ...systemClock, now: () => 0 },
+    lagMs: () => 0,
     bufferBytesMax: BUFFER_MAX,
     sendBudget: new SendBudget(systemClock),
   }
@@ -124,6 +127,17 @@ describe('the delivery pump', () => {
     socket.read()
     socket.read()
     expect(socket.deliveries).toEqual(Array.from({ length: 30 }, (_, i) => [i + 1, i + 1]))
+  })
+
+  it('tells the client how long a delivery has waited, in a replica that lags and behind a full socket', () => {
+    const socket = new SlowSocket()
+    const { pump, options } = pumpOf(socket, [1, 11], 200)
+    pump.push(deliver(1, 1))
+    options.lagMs = () => 700
+    pump.push(deliver(11, 11))
+    options.clock.now = () => 30_000
+    socket.read()
+    expect(socket.sent.map((frame) => decodeDeliverFrame(frame).deliveries[0]!.waitedMs)).toEqual([undefined, 30_700])
   })
 
   it('sends the client the fence of the deliveries', () => {

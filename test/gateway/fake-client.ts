@@ -113,6 +113,7 @@ export function sessionOn(
     queries: queries ?? silentHandler,
     traffic,
     logger: silentLogger,
+    lagMs: () => 0,
     bindings: new Machine(),
   })
 }

@@ -6,6 +6,7 @@
  */
 import { type Mutation, mutate, type Patch } from '../simulation/mutation.ts'
 import { customerMutations } from './customers/mutations.ts'
+import { pauseMutations } from './paused-workers/mutations.ts'
 import { serviceMutations } from './services/mutations.ts'
 import type { FaultKind } from './swarm.ts'
 
@@ -264,6 +265,7 @@ export const mutations: readonly Mutation[] = [
   ...sdk,
   ...serviceMutations,
   ...customerMutations,
+  ...pauseMutations,
   ...machine,
   ...storage,
   ...members,
