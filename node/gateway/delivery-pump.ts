@@ -10,6 +10,7 @@
  * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
 
+import type { Clock } from '../../raft/index.ts'
 import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { Deque } from '../../wire/collections/deque.ts'
 import { FrameKind } from '../../wire/frame.ts'
@@ -17,7 +18,6 @@ import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame, type RemovedNotice } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
-import type { Clock } from '../base/clock.ts'
 import type { SendBudget } from '../base/send-budget.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
