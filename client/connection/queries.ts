@@ -3,6 +3,7 @@
  * cluster, so those without an answer are sent again on each new attachment.
  */
 
+import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import {
@@ -26,6 +27,8 @@ import type { Pacer } from './pacer.ts'
  * limit is twice as high, but also counts the queries that the client has stopped waiting for.
  */
 const OPEN_QUERIES_MAX = 512
+/** The node's speed is known once it has answered `OPEN_QUERIES_MAX` queries this many times. */
+const ROUNDS_MIN = 8
 
 export interface QueryOptions {
   readonly timeoutMsMax?: number | undefined
@@ -57,6 +60,10 @@ export class Queries {
   readonly #deadlines: Deadlines
   readonly #waiting = new Map<number, Waiting>()
   #unsent: Query[] = []
+  /** The queries that wait for room below `OPEN_QUERIES_MAX`. */
+  readonly #backlog = new Deque<Waiting>()
+  /** The progress of the backlog, in rounds of `OPEN_QUERIES_MAX` queries. */
+  #progress = { sent: 0, roundStartMs: 0, fastestRoundMs: Number.POSITIVE_INFINITY }
   /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
   readonly #open = new Set<number>()
   /** True while the client is leaving a stopping node. New queries then wait for the next attachment. */
@@ -94,25 +101,61 @@ export class Queries {
 
   /** Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
-    if (this.#isHeld || this.#unsent.length === 0) return
+    if (this.#isHeld) return
+    if (this.#backlog.size > 0) this.#sendBacklog(send, pacer)
+    if (this.#unsent.length === 0) return
     const queries = this.#unsent
     this.#unsent = []
     for (const query of queries) {
       const waiting = this.#waiting.get(query.id)
       if (waiting === undefined) continue
-      const isCounted = !isLongPoll(query)
-      const isFull = isCounted && this.#open.size >= OPEN_QUERIES_MAX
-      const isPaced = !isFull && query.what !== 'renewLogin' && pacer?.admits(1, 0) === false
-      // Mark the query as sent even if the limit on open queries delays it. At its deadline it then fails with a
-      // timeout, and not with a connection error.
-      waiting.isSent ||= !isPaced
-      if (isFull || isPaced) {
-        this.#unsent.push(query)
-        continue
-      }
-      if (isCounted) this.#open.add(query.id)
-      const frame = this.#encode(query)
-      if (frame !== undefined) send(frame)
+      if (!isLongPoll(query) && query.what !== 'renewLogin' && (this.#backlog.size > 0 || this.#isFull)) {
+        // At its deadline, the query then fails with a timeout, and not with a connection error.
+        waiting.isSent = true
+        this.#backlog.push(waiting)
+      } else if (query.what !== 'renewLogin' && pacer?.admits(1, 0) === false) this.#unsent.push(query)
+      else this.#send(waiting, send)
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.#open.size >= OPEN_QUERIES_MAX
+  }
+
+  #send(waiting: Waiting, send: (frame: Uint8Array) => void): void {
+    const { query } = waiting
+    waiting.isSent = true
+    if (!isLongPoll(query)) this.#open.add(query.id)
+    const frame = this.#encode(query)
+    if (frame !== undefined) send(frame)
+  }
+
+  #sendBacklog(send: (frame: Uint8Array) => void, pacer: Pacer | undefined): void {
+    const backlog = this.#backlog
+    for (let waiting = backlog.first; waiting !== undefined && !this.#isFull; waiting = backlog.first) {
+      const isPending = this.#waiting.has(waiting.query.id)
+      if (isPending && pacer?.admits(1, 0) === false) return
+      backlog.shift()
+      if (!isPending) continue
+      this.#send(waiting, send)
+      if (this.#progress.sent++ % OPEN_QUERIES_MAX === 0) this.#beginRound()
+    }
+    if (backlog.size === 0) this.#progress.sent = 0
+  }
+
+  /** Refuses the queries whose answer would come after their deadline, even at the speed of the fastest round so far. */
+  #beginRound(): void {
+    const [backlog, progress, nowMs] = [this.#backlog, this.#progress, this.#context.clock.now()]
+    const rounds = Math.floor(progress.sent / OPEN_QUERIES_MAX)
+    const roundMs =
+      rounds === 0 ? Number.POSITIVE_INFINITY : Math.min(progress.fastestRoundMs, nowMs - progress.roundStartMs)
+    Object.assign(progress, { roundStartMs: nowMs, fastestRoundMs: roundMs })
+    if (rounds < ROUNDS_MIN) return
+    const lastAnswerMs = () => nowMs + roundMs * (1 + Math.floor(backlog.size / OPEN_QUERIES_MAX))
+    while (backlog.size > 0 && backlog.last!.deadlineMs < lastAnswerMs()) {
+      const { query } = backlog.pop()!
+      const message = `${subjectOf(query)}: more queries are waiting than the node can answer in time`
+      this.#reject(query.id, new MeshError('Overloaded', message, { outcome: 'not-applied' }))
     }
   }
 
@@ -132,6 +175,8 @@ export class Queries {
   attached(): void {
     this.#isHeld = false
     this.#open.clear()
+    this.#backlog.clear()
+    this.#progress.sent = 0
     this.#unsent = Array.from(this.#waiting.values(), ({ query }) => query)
   }
 
@@ -143,6 +188,7 @@ export class Queries {
   }
 
   failAll(error: MeshError): void {
+    this.#backlog.clear()
     this.#unsent = []
     for (const id of this.#waiting.keys()) this.#reject(id, error)
   }
@@ -163,7 +209,7 @@ export class Queries {
     if (waiting === undefined) return undefined
     this.#waiting.delete(id)
     waiting.unwatch?.()
-    if (this.#open.delete(id) && this.#unsent.length > 0) this.#context.scheduleFlush()
+    if (this.#open.delete(id) && this.#backlog.size > 0) this.#context.scheduleFlush()
     return waiting
   }
 
@@ -176,10 +222,14 @@ export class Queries {
     return earliestMs
   }
 
-  #timedOut({ query: { what, name }, isSent }: Waiting): MeshError {
-    const subject = name === undefined ? `query of ${what}` : `query of ${what} '${name}'`
+  #timedOut({ query, isSent }: Waiting): MeshError {
+    const subject = subjectOf(query)
     if (isSent) return new MeshError('Timeout', `${subject}: no answer in time`, { outcome: 'not-applied' })
     const { code, message } = this.#context.problem(true)
     return new MeshError(code, `${subject}: not sent in time; ${message}`, { outcome: 'not-applied' })
   }
+}
+
+function subjectOf({ what, name }: Query): string {
+  return name === undefined ? `query of ${what}` : `query of ${what} '${name}'`
 }

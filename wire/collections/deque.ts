@@ -14,6 +14,14 @@ export class Deque<T> {
     return this.#items[this.#head]
   }
 
+  get last(): T | undefined {
+    return this.size > 0 ? this.#items.at(-1) : undefined
+  }
+
+  pop(): T | undefined {
+    return this.size > 0 ? this.#items.pop() : undefined
+  }
+
   push(item: T): void {
     this.#items.push(item)
   }
