@@ -1,5 +1,6 @@
 /** A setup file for the tests of `npm test`, which must also pass on a machine that allows no port and no child process. */
-import { ChildProcess } from 'node:child_process'
+import childProcess, { ChildProcess } from 'node:child_process'
+import { syncBuiltinESMExports } from 'node:module'
 import { Server } from 'node:net'
 
 function refuse(): never {
@@ -8,3 +9,5 @@ function refuse(): never {
 
 Server.prototype.listen = refuse
 Object.assign(ChildProcess.prototype, { spawn: refuse })
+Object.assign(childProcess, { spawnSync: refuse, execSync: refuse, execFileSync: refuse })
+syncBuiltinESMExports()
