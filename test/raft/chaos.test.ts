@@ -12,7 +12,7 @@
  */
 import { expect, test } from 'vitest'
 import { decodeMembership, EntryType, type Message } from '../../raft/index.ts'
-import { hasAllRuns, runs } from '../support/property.ts'
+import { hasAllRuns, runs, SEED_OFFSET } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { Cluster } from './support/cluster.ts'
 import { doQuorumsOverlap, MembershipNemesis } from './support/membership-nemesis.ts'
@@ -157,7 +157,7 @@ test(`${SEEDS} random histories: nothing applied is lost, and the healed cluster
   let tailsLost = 0
   let interrupted = 0
   const moves: Record<string, number> = {}
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (let seed = SEED_OFFSET + 1; seed <= SEED_OFFSET + SEEDS; seed++) {
     const chaos = new Chaos(seed)
     try {
       chaos.cluster.elect()

@@ -6,7 +6,7 @@ import { Aggregate, ErrorReply, type Reply } from '../../node/redis-keyspace/bas
 import { dataCommands, keysOf } from '../../node/redis-keyspace/commands/data.ts'
 import { findCommand, keyspaceCommands } from '../../node/redis-keyspace/table.ts'
 import { releasesFrom } from '../releases/releases.ts'
-import { runs } from '../support/property.ts'
+import { runs, SEED_OFFSET } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { drawCommand, drawnNames, GROUP_COMMANDS } from './draw.ts'
 import { MemoryKeyspace } from './memory-keyspace.ts'
@@ -54,7 +54,7 @@ describe('random commands', () => {
   })
 
   it('throw nothing foreign, touch only their keys, and change nothing if they fail or are read-only', () => {
-    const [random, keyspace, succeeded] = [new Random(1), new MemoryKeyspace(), new Set<string>()]
+    const [random, keyspace, succeeded] = [new Random(SEED_OFFSET + 1), new MemoryKeyspace(), new Set<string>()]
     for (let i = runs(100_000); i > 0; i--) {
       if (i % 500 === 0) keyspace.rows.clear()
       const args = drawCommand(random, { keys, garbage: 0.4, ...(i % 2000 < 300 && { names: GROUP_COMMANDS }) })
@@ -77,7 +77,7 @@ describe('random commands', () => {
   })
 
   it('have the same replies, costs and results on a node that has started from a checkpoint', () => {
-    const [random, original, restored] = [new Random(2), new MemoryKeyspace(), new MemoryKeyspace()]
+    const [random, original, restored] = [new Random(SEED_OFFSET + 2), new MemoryKeyspace(), new MemoryKeyspace()]
     const statesOf = ({ rows }: MemoryKeyspace) => [...rows].map(([key, { value }]) => [key, stateOf(value)])
     for (let round = runs(200); round > 0; round--) {
       const names = random.shuffled(numbered(200)).map((name) => random.pick(['', '1', 'a', 'b']) + name.slice(1))

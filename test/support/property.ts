@@ -4,6 +4,7 @@
  *
  * A test that takes its number of runs from `runs` does a tenth of them, unless MESHMQ_RUNS is `all`.
  */
+import { randomInt } from 'node:crypto'
 import process from 'node:process'
 import * as fc from 'fast-check'
 
@@ -32,6 +33,9 @@ export const STRIDE = hasAllRuns ? 1 : 11
 export function* sweep(from: number, to: number): Generator<number> {
   for (let at = from; at < to; at += STRIDE) yield at
 }
+
+/** A test that counts its own seeds adds this number to each, so that a search reaches new ones there too. */
+export const SEED_OFFSET = 1_000 * (wanted === 'random' ? randomInt(1_000_000) : Number(wanted ?? 0) % 1_000_000)
 
 if (wanted !== 'random') {
   const seed = wanted === undefined ? FIXED_SEED : Number(wanted)

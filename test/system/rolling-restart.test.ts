@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { runs } from '../support/property.ts'
+import { runs, SEED_OFFSET } from '../support/property.ts'
 import { type RollingRestart, runRollingRestart } from './rolling-restart.ts'
 
 /** Half the time that a node gives its clients to leave, in simulated milliseconds. */
@@ -8,7 +8,7 @@ const SLOWEST_MS = 2_500
 /** In these runs, a link comes up just before a node stops (144), or just after it (256, 408). */
 const LATE_LINK_SEEDS = [144, 256, 408]
 
-const seeds = Array.from({ length: runs(150) }, (_, i) => i + 1)
+const seeds = Array.from({ length: runs(150) }, (_, i) => SEED_OFFSET + i + 1)
 
 function expectNoHarm({ failures, calls, slowestMs }: RollingRestart): void {
   expect(failures).toEqual([])

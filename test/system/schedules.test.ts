@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { describeFailure } from '../simulation/report.ts'
-import { runs } from '../support/property.ts'
+import { runs, SEED_OFFSET } from '../support/property.ts'
 import { Actor, TICKS } from './actors.ts'
 import { runSeed } from './run.ts'
 
@@ -60,8 +60,9 @@ function ticker(ticks: Ticks) {
 
 it('A schedule runs once for each due time, and only removed messages are missing', async () => {
   const totals = { listed: 0, removed: 0, elections: 0 }
-  for (let seed = 1; seed <= runs(30) || Object.values(totals).some((total) => total < 5); seed++) {
-    expect(seed).toBeLessThan(100)
+  for (let run = 1; run <= runs(30) || Object.values(totals).some((total) => total < 5); run++) {
+    expect(run).toBeLessThan(100)
+    const seed = SEED_OFFSET + run
     const ticks: Ticks = { tried: new Set(), removed: new Set() }
     const result = await runSeed(seed, {}, ticker(ticks))
     expect(describeFailure(result, 'system')).toBe(`seed ${seed} passes`)

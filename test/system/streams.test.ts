@@ -7,7 +7,7 @@ import type { AppendAck, Client } from '../../client/index.ts'
 import { SCRUB_START_MS } from '../../node/streams/scrubber.ts'
 import { describeFailure } from '../simulation/report.ts'
 import { Violation } from '../simulation/violation.ts'
-import { runs } from '../support/property.ts'
+import { runs, SEED_OFFSET } from '../support/property.ts'
 import { Random } from '../support/random.ts'
 import { Actor } from './actors.ts'
 import type { CheckContext } from './final-checks/context.ts'
@@ -157,8 +157,9 @@ async function checkAllNodes(history: History, context: CheckContext): Promise<v
 
 it('Every confirmed append is read once at its offset, and all nodes have the same segment files', async () => {
   const totals = { confirmed: 0, segments: 0, damages: 0, crashes: 0, installs: 0 }
-  for (let seed = 1; seed <= runs(60) || Object.values(totals).includes(0); seed++) {
-    expect(seed).toBeLessThan(100)
+  for (let run = 1; run <= runs(60) || Object.values(totals).includes(0); run++) {
+    expect(run).toBeLessThan(100)
+    const seed = SEED_OFFSET + run
     const history = new History()
     const random = new Random(seed)
     const extension: Extension = {

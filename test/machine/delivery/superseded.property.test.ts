@@ -6,7 +6,7 @@
 import { expect, it } from 'vitest'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { DedupMode } from '../../../wire/message/attributes.ts'
-import { runs } from '../../support/property.ts'
+import { runs, SEED_OFFSET } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
 import { isOpen } from '../model/state.ts'
 import { Chooser } from '../random/draws.ts'
@@ -49,7 +49,7 @@ function* step(random: Chooser, model: Model): Generator<TestFrame> {
 function statesBeforeFailure(version: number, logs: number): string[] {
   const states = new Set<string>()
   for (let seed = 1; seed <= logs; seed++) {
-    const random = new Chooser(seed)
+    const random = new Chooser(SEED_OFFSET + seed)
     const frames = (model: Model) => (model.machineVersion < version ? [] : step(random, model))
     const log = Array.from({ length: 120 }, () => ({ elapsedMs: random.oneOf(1, 5, 20), frames }))
     const last = new Map<number, string>()

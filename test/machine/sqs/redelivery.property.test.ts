@@ -1,7 +1,7 @@
 // @needs simulation
 import { expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import { runs } from '../../support/property.ts'
+import { runs, SEED_OFFSET } from '../../support/property.ts'
 import { nextOf } from '../model/round-robin.ts'
 import { isOpen, type ModelState } from '../model/state.ts'
 import { Chooser } from '../random/draws.ts'
@@ -43,7 +43,7 @@ it('Random logs with many redeliveries to takes do what the model says, through 
     for (const name of missing) if (states[name]!(model)) missing.delete(name)
   }
   for (let seed = 1; seed <= (missing.size > 0 ? LOGS_MAX : runs(50)); seed++) {
-    const random = new Chooser(seed)
+    const random = new Chooser(SEED_OFFSET + seed)
     const upgrades = [
       { at: 1, version: 5 },
       { at: random.oneOf(2, 60), version: MACHINE_VERSION },

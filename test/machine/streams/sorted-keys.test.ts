@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest'
 import { CompactedMessages } from '../../../node/machine/stream/compacted.ts'
 import { INDEXED_ROWS_MAX } from '../../../node/machine/stream/sorted-keys.ts'
-import { runs } from '../../support/property.ts'
+import { runs, SEED_OFFSET } from '../../support/property.ts'
 import { Random } from '../../support/random.ts'
 
 const TIMES = { timeMs: 0, wallMs: 0, timestampMs: 0, expiresMs: Number.POSITIVE_INFINITY }
 
 it('The index of prefixes agrees with the rows, whatever is written and dropped while it is built', () => {
   for (let seed = 0; seed < runs(10); seed++) {
-    const [random, messages] = [new Random(seed), new CompactedMessages()]
+    const [random, messages] = [new Random(SEED_OFFSET + seed), new CompactedMessages()]
     let [offset, answers] = [0, 0]
     const change = (count: number) => {
       for (let i = 0; i < count; i++) {
