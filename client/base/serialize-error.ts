@@ -19,11 +19,15 @@ export interface Thrown {
   readonly info: ErrorDetails
 }
 
+/** The errors that responders have sent to this process. */
+const received = new WeakSet<object>()
+
 export function readThrown(thrown: unknown): Thrown {
   const name = attempt(() => property(thrown, 'name'))
   const code = attempt(() => property(thrown, 'code'))
   const isSpecific = name !== 'Error' && name !== ''
-  const [text, info] = [textOf(thrown), { name: isSpecific ? name : undefined, code }]
+  const isPassedOn = received.has(thrown as object)
+  const [text, info] = [textOf(thrown), { name: isSpecific ? name : undefined, code, isPassedOn }]
   const given = attempt(() => property(thrown, 'data'))
   try {
     const data = given === undefined ? undefined : encodeMessage(given, undefined, ERROR_DATA_BYTES_MAX)
@@ -63,6 +67,7 @@ function stackOf(thrown: unknown): string | undefined {
 /** Rebuilds a responder's error from its text and details, as the `cause` of the requester's error. */
 export function thrownError(text: string, { name, code, data }: ErrorDetails = {}): Error {
   const error = new Error(text)
+  received.add(error)
   if (name !== undefined) error.name = name
   const decoded = data && attempt(() => ({ data: decodeBody(decodeMessage(data).body) }))
   return Object.assign(error, code !== undefined && { code }, decoded)

@@ -349,7 +349,7 @@ async function produce({ responder, message }: OpenRequest, stream: ChunkSender)
   await stream.produce(iterator, (chunk) => encodeAnswer(chunkOf(chunk), correlationId))
 }
 
-/** If a handler lets the answer of a nested request through, such as "out of stock", that is its own answer too. */
+/** If a handler lets the answer of a nested request through, such as "out of stock", its caller gets that answer. */
 function readError(error: unknown): Thrown {
   const thrown = readThrown(error)
   const isNested = thrown.info.name === 'MeshError' && thrown.info.code === 'Remote'

@@ -17,7 +17,10 @@ export async function startServices(client) {
 
   // `caller` comes from the customer's token, and a page cannot change it.
   await client.respond('shop.checkout', async ({ caller, body }) => {
-    if (body?.item !== 'teapot') throw new Error('the shop sells only teapots')
+    if (body?.item !== 'teapot') {
+      // The page sees only errors with a `code` and `data`.
+      throw Object.assign(new Error('the shop sells only teapots'), { code: 'UNKNOWN_ITEM', data: ['teapot'] })
+    }
     const [cart, content] = [randomUUID(), { customer: caller.subject, item: body.item }]
     await carts.set(cart, content, { ttlMs: DAY_MS })
     return { cart, ...content }

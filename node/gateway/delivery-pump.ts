@@ -84,10 +84,14 @@ function deadLetterInfos(
   return deaths.map((death) => deadLetterInfo(death, death.error && errors.get(keyOf(death.error)), published))
 }
 
+/** Leaves out of dead-letter records what the client may not see. */
+type ShownRecords = (deaths: DeadLetterNotice[]) => DeadLetterNotice[]
+
 export class DeliveryPump {
   readonly #socket: FrameSocket
   readonly #options: PumpOptions
   readonly #onSent: () => void
+  readonly #shown: ShownRecords
   readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
@@ -99,7 +103,13 @@ export class DeliveryPump {
 
   #largestFrameBytes = 0
 
-  constructor(socket: FrameSocket, options: PumpOptions, onSent: () => void = () => {}) {
+  constructor(
+    socket: FrameSocket,
+    options: PumpOptions,
+    onSent: () => void = () => {},
+    shown: ShownRecords = (deaths) => deaths,
+  ) {
+    this.#shown = shown
     this.#onSent = onSent
     this.#socket = socket
     this.#options = options
@@ -202,7 +212,7 @@ export class DeliveryPump {
       const whole =
         deaths === undefined
           ? delivery
-          : withDeadLetterRecords(delivery, deaths, deadLetterInfos(outbox, deaths, delivery))
+          : withDeadLetterRecords(delivery, deaths, this.#shown(deadLetterInfos(outbox, deaths, delivery)))
       deliveries.push(effect.transferred?.[row] ? withDispatchTopic(bindings, effect.consumer, whole) : whole)
       bytes += delivery.message.length
       if (whole.deaths !== undefined) bytes += recordBytes(whole.deaths)

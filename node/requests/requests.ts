@@ -354,7 +354,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#absent.detached(responder, this.#moves.hasEnded(responder))
   }
 
-  #problem(session: ClientSession, [, topic, timeoutMs, message]: RequestItem): [ErrorCode, string] | undefined {
+  #problem(
+    session: ClientSession,
+    [, topic, timeoutMs, message, , listener = 0]: RequestItem,
+  ): [ErrorCode, string] | undefined {
     if (!(timeoutMs > 0)) return ['Validation', 'the timeout must be above 0']
     if (message.length > limits.smallMessageBytesMax) return ['PayloadTooLarge', 'the request is above the size limit']
     if (topic !== this.#goodTopic) {
@@ -363,6 +366,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       this.#goodTopic = topic
     }
     if (!session.may('publish', topic)) return ['Forbidden', missingPermission(session.principal, 'publish', topic)]
+    if (listener > 0 && !session.seesResponders) return ['Forbidden', missingPermission(session.principal, 'observe')]
     if (!session.hasRoomForRequests) return ['Overloaded', 'the client reads too slowly']
     return undefined
   }

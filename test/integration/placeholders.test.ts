@@ -88,7 +88,7 @@ it('lets a customer follow only the jobs that it has sent, also in a later sessi
   for (const method of ['jobs', 'list', 'peek', 'stats'] as const)
     await expect(orders(again)[method](), method).rejects.toMatchObject(forbidden)
   await orders(root).declare({ results: null })
-  expect(await orders(again).status(failing.id)).toMatchObject({ state: 'failed', error: 'sold out' })
+  expect(await orders(again).status(failing.id)).toMatchObject({ state: 'failed', error: 'failed' })
   await expect(orders(bob).status(failing.id)).rejects.toMatchObject(forbidden)
 })
 

@@ -92,16 +92,19 @@ export interface ErrorDetails {
   readonly code?: string | number
   /** The error's `data`, encoded like a message. */
   readonly data?: Uint8Array
+  /** True if the handler has not made this error, but got it as the answer to a request of its own. */
+  readonly isPassedOn?: true
 }
 
 export function readErrorDetails(value: unknown): ErrorDetails {
   const fields = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, unknown>>
-  const { name, code, data } = fields
+  const { name, code, data, isPassedOn } = fields
   return {
     ...(typeof name === 'string' ? { name: truncate(name, DETAIL_CHARS_MAX) } : {}),
     ...(typeof code === 'string' ? { code: truncate(code, DETAIL_CHARS_MAX) } : {}),
     ...(typeof code === 'number' ? { code } : {}),
     ...(data instanceof Uint8Array && data.length <= ERROR_DATA_BYTES_MAX ? { data } : {}),
+    ...(isPassedOn === true ? { isPassedOn } : {}),
   }
 }
 
@@ -140,5 +143,5 @@ export type RepliedItem =
 /** How a stream goes on after a part: it continues (false), is complete (true), or its handler has thrown. */
 export type StreamEnd = boolean | readonly [error: string, details: ErrorDetails]
 
-/** Consecutive chunks of a stream, from number `first` on. It is one encoded row, which nodes forward unread. */
+/** Consecutive chunks of a stream, from number `first` on. It is one encoded row, which nodes read only for a customer. */
 export type StreamPart = readonly [first: number, round: number, end: StreamEnd, ...chunks: Uint8Array[]]

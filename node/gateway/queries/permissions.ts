@@ -2,6 +2,8 @@
 
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
+import type { OutgoingDelivery } from '../../../wire/model/delivery.ts'
+import type { JobRow } from '../../../wire/model/job.ts'
 import type { ClusterStatus } from '../../../wire/model/management/cluster-status.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
@@ -12,6 +14,7 @@ import { isConfinedToHosts, mayUseHost, prefixOf, ROOT_HOST } from '../../../wir
 import { describeIdentity } from '../../auth/identity.ts'
 import type { Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
+import { CustomerView } from '../customer-view.ts'
 
 /**
  * Throws MeshError Forbidden, or Precondition for another session's exclusive queue, unless the user may run the query.
@@ -38,6 +41,21 @@ export class QueryPermissions {
   constructor(session: ClientSession, machine: Machine) {
     this.session = session
     this.#machine = machine
+  }
+
+  /** Undefined unless the client is a customer. */
+  get customer(): CustomerView | undefined {
+    return this.session.isCustomer ? new CustomerView((queue) => this.reads(queue)) : undefined
+  }
+
+  /** Returns messages that the client may read, as it may see them. */
+  shown<Message extends OutgoingDelivery>(messages: readonly Message[]): Message[] {
+    const { customer } = this
+    return messages.map((message) => customer?.message(message) ?? message)
+  }
+
+  shownJob<Row extends JobRow>(row: Row, queue: string): Row {
+    return this.customer?.job(row, queue) ?? row
   }
 
   reads(queue: string): boolean {

@@ -3,7 +3,6 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import type { DeadLetterFields, QueryRequest } from '../../../../wire/frames/queries.ts'
 import { DEAD_LETTERS, queueNameProblem } from '../../../../wire/model/names.ts'
-import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import type { MessageRef } from '../../../../wire/model/queued-message.ts'
 import { inSlices } from '../../../base/time-slice.ts'
 import type { DeadLetterFilter, MessageCopy, QueueView } from '../../../machine/index.ts'
@@ -117,7 +116,7 @@ export const queueQueries = {
       const { name, max = 1 } = query
       const [filter, most] = [filterOf(query, context), Math.min(max, PEEK_MESSAGES_MAX)]
       const peeked = context.machine.queues.peek(name, most, filter) ?? noQueue(name)
-      const messages = await readPeeked(context.bodies, peeked)
+      const messages = context.permissions.shown(await readPeeked(context.bodies, peeked))
       if (messages.length < peeked.indexes.length || messages.length === most) return messages
       const unread = unreadOf(context.machine, name, filter)
       return unread ? [...messages, ...(await listUnread(context, unread, messages, most)).messages] : messages
@@ -129,8 +128,10 @@ export const queueQueries = {
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
-    answer: async (query, context) =>
-      (await listMessages(context, query, filterOf(query, context))) ?? noQueue(query.name),
+    async answer(query, context) {
+      const page = (await listMessages(context, query, filterOf(query, context))) ?? noQueue(query.name)
+      return { ...page, messages: context.permissions.shown(page.messages) }
+    },
   },
   locate: {
     parse: { after: text, origin: text, reason: text, messages: strict.messages, withBodies: flag, unread: flag },
@@ -150,8 +151,12 @@ export const queueQueries = {
       const query = { ...asked, messages: permissions.storedRefs(origin ?? name, asked.messages) }
       const page = (await locateMessages(context, query, filter)) ?? noQueue(name)
       // The cursor `after` names the sought messages too, and a client may have changed it.
-      const shown = isSender ? { ...page, messages: page.messages.filter((each) => permissions.hasSent(each)) } : page
-      return await withProcessingJob(context, shown, query, filter, (queue) => permissions.reads(queue))
+      const messages = isSender
+        ? page.messages
+            .filter((each) => permissions.hasSent(each))
+            .map((each) => permissions.customer!.sentMessage(each))
+        : permissions.shown(page.messages)
+      return await withProcessingJob(context, { ...page, messages }, query, filter, (queue) => permissions.reads(queue))
     },
   },
   find: {
@@ -167,10 +172,17 @@ export const queueQueries = {
       const seesQueue = (queue: string) => permissions.seesQueue(queue)
       if (query.unread) return await findUnread(context, query, seesQueue)
       const found = withStreams(machine, await findMessage(machine, bodies, query.message, clock, isVisible), seesQueue)
+      const { customer } = permissions
+      if (customer === undefined) return found
+      const copies = found.copies.map((copy) =>
+        isVisible !== undefined || permissions.reads(copy.queue)
+          ? customer.message(copy)
+          : { ...copy, deaths: customer.foreignRecords(copy.deaths) },
+      )
       // Whether an id exists tells how much another principal has sent.
-      if (!hasClaims(session.principal) || isVisible === undefined || permissions.hasSent(query.message)) return found
+      if (isVisible === undefined || permissions.hasSent(query.message)) return { ...found, copies }
       const { isKnown: _, ...rest } = found
-      return rest
+      return { ...rest, copies }
     },
   },
   job: {
@@ -180,8 +192,11 @@ export const queueQueries = {
     isSerial: true,
     beforeBarrier: (query, { jobWaits }) => jobWaits.expect(query),
     wait: (query, { jobWaits }, done) => jobWaits.whenEnded(query, (outcome) => done(query, outcome)),
-    answer: (query, { jobReads, permissions }, { outcome }) =>
-      jobReads.read('job', { ...query, messages: permissions.storedRefs(query.name, query.messages) }, outcome),
+    async answer(query, { jobReads, permissions }, { outcome }) {
+      const messages = permissions.storedRefs(query.name, query.messages)
+      const rows = await jobReads.read('job', { ...query, messages }, outcome)
+      return rows.map((row) => permissions.shownJob(row, query.name))
+    },
   },
   jobChange: {
     parse: { message: strict.message, waitMs: count, isRepeated: flag, state: text, attempt: count, revision: count },
@@ -195,7 +210,10 @@ export const queueQueries = {
         mayWait: () =>
           session.socket.open && (permissions.follows(query.name, jobsIn(query)) || permissions.reads(query.name)),
       }),
-    answer: (query, { jobReads }, { outcome }) => jobReads.readChange(query, outcome),
+    async answer(query, { jobReads, permissions }, { outcome }) {
+      const change = await jobReads.readChange(query, outcome)
+      return typeof change === 'string' ? change : permissions.shownJob(change, query.name)
+    },
   },
   resultQueues: {
     parse: { message: strict.message },
@@ -216,7 +234,8 @@ export const queueQueries = {
     permission: readsMessages,
     audit: deniedReads,
     isSerial: true,
-    answer: (query, { jobReads }) => jobReads.read('jobs', query),
+    answer: async (query, { jobReads, permissions }) =>
+      (await jobReads.read('jobs', query)).map((row) => permissions.shownJob(row, query.name)),
   },
   flow: {
     parse: { max: count, after: text, message: strict.message },
@@ -230,7 +249,10 @@ export const queueQueries = {
     permission: readsMessages,
     audit: deniedReads,
     isSerial: true,
-    answer: (query, { jobReads }) => jobReads.readFlow('childResults', query),
+    async answer(query, { jobReads, permissions: { customer } }) {
+      const page = await jobReads.readFlow('childResults', query)
+      return page && customer ? { ...page, jobs: page.jobs.map((row) => customer.childResult(row)) } : page
+    },
   },
 } satisfies Partial<QueryTable>
 

@@ -7,9 +7,10 @@ import type { QueryTable } from './row.ts'
 
 export const responderQueries = {
   responders: {
-    // Whoever may send requests on all topics of the pattern may know who would get them.
+    // Whoever may send requests on all topics of the pattern may know who would get them, unless it is a customer.
     permission: ({ name }, { session }) => {
       checkPattern(name)
+      if (!session.seesResponders) session.require('observe')
       if (!session.may('observe')) session.require('publish', name)
     },
     audit: 'none',
