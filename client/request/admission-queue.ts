@@ -3,16 +3,18 @@
  * waiting. A request is declined only if it could not be answered in time, so a burst that fits its timeouts is served
  * whole. Once that has happened the responder is overloaded, and keeps the waits of such requests short until
  * the overload ends.
+ *
+ * A customer's share is half of the slots. Its requests beyond that are deferred: they wait in a line of its own, and
+ * start only while the common line is empty.
  */
-import { Deque } from '../../wire/collections/deque.ts'
+import { type Customer, Customers } from './customers.ts'
 import { LearnedLimit, PATIENT_FACTOR } from './learned-limit.ts'
+import { Line, type Lined } from './line.ts'
 
 /** The share of its remaining time that a request may be expected to wait: normally, and under overload. */
 const WAIT_SHARE = 0.9
 const OVERLOADED_WAIT_SHARE = 0.1
 const OVERLOAD_MS = 1_000
-/** Requests that have ended stay in the queue until it is this much longer than twice the number of the others. */
-const ENDED_MAX = 64
 /** A request that has waited starts only if it has this many times a handler's time left, and this share of its wait. */
 const SERVICE_MARGIN = 1.25
 const WAIT_MARGIN = 0.05
@@ -30,15 +32,21 @@ class Average {
   }
 }
 
-export interface Queued {
-  isQueued: boolean
+export interface Queued<T extends Lined> extends Lined {
+  customer: Customer<T> | undefined
 }
 
-export class AdmissionQueue<T extends Queued> {
+export class AdmissionQueue<T extends Queued<T>> {
+  readonly customers = new Customers<T>()
+  /** The slots that a customer may keep while others wait. */
+  readonly share: number
   readonly #concurrency: number
   /** Takes the place of a `concurrency` that the application has not set. */
   readonly learned: LearnedLimit | undefined
-  readonly #queue = new Deque<T>()
+  readonly #line = new Line<T>()
+  /** The customers with deferred requests, in the order of their turns. */
+  readonly #deferring = new Set<Customer<T>>()
+  #overShare: Customer<T> | undefined
   #queued = 0
   #running = 0
   /** The time from a handler's start to its end, and the part of it that blocks the event loop. */
@@ -53,6 +61,7 @@ export class AdmissionQueue<T extends Queued> {
 
   constructor(concurrency: number | undefined) {
     this.#concurrency = concurrency ?? Number.POSITIVE_INFINITY
+    this.share = Math.max(1, Math.floor(this.#concurrency / 2))
     this.learned = concurrency === undefined ? new LearnedLimit() : undefined
   }
 
@@ -68,33 +77,82 @@ export class AdmissionQueue<T extends Queued> {
     return this.#running >= this.#concurrency
   }
 
+  /** The customer that runs more handlers than its share. No two can. */
+  get overShare(): Customer<T> | undefined {
+    return this.#overShare
+  }
+
+  /** Whether the request waits for a slot that another customer must give up. */
+  claimsSlot(request: T): boolean {
+    return this.#overShare !== undefined && request.line === this.#line && this.isFull
+  }
+
   /** Adds the request to the queue, unless it would wait too long. */
   offer(request: T, leftMs: number, nowMs: number): boolean {
+    const { customer } = request
+    const isDeferred = customer !== undefined && !this.#hasRoom(customer)
+    const ahead = isDeferred ? this.#queued : this.#line.size
     // An empty queue always admits, or else the averages of a slow period would never be corrected.
-    if (this.#queued > 0) {
-      const stalledMs = this.isFull ? nowMs - this.#progressMs : 0
-      const waitMs = stalledMs + this.#queued * Math.max(this.#blocking.ms, this.#service.ms / this.#concurrency)
+    if (ahead > 0) {
+      const isStalled = this.isFull && (isDeferred || this.#overShare === undefined)
+      const stalledMs = isStalled ? nowMs - this.#progressMs : 0
+      const waitMs = stalledMs + ahead * Math.max(this.#blocking.ms, this.#service.ms / this.#concurrency)
       const isOverloaded = nowMs < this.#overloadedUntilMs && leftMs < PATIENT_FACTOR * this.#declinedTimeMs
       if (waitMs >= (isOverloaded ? OVERLOADED_WAIT_SHARE : WAIT_SHARE) * leftMs) return this.#overloaded(leftMs, nowMs)
     }
-    request.isQueued = true
-    this.#queue.push(request)
     this.#queued++
+    if (isDeferred) {
+      customer.defer(request)
+      this.#deferring.add(customer)
+    } else {
+      this.#line.push(request)
+      if (customer !== undefined) customer.lined++
+    }
     return true
   }
 
-  /** Removes the oldest request from the queue, which must not be empty. */
+  #hasRoom({ running, lined }: Customer<T>): boolean {
+    return running + lined < this.share
+  }
+
+  /** Removes the request whose turn it is from the queue, which must not be empty. */
   take(): T {
-    let request = this.#queue.shift()!
-    while (!request.isQueued) request = this.#queue.shift()!
-    this.remove(request)
+    const request = this.#line.size > 0 ? this.#line.first : this.#nextDeferred()
+    this.#remove(request)
     return request
   }
 
-  remove(request: T): void {
-    request.isQueued = false
-    if (--this.#queued === 0) this.#queue.clear()
-    else if (this.#queue.size > 2 * this.#queued + ENDED_MAX) this.#queue.retain(({ isQueued }) => isQueued)
+  #nextDeferred(): T {
+    const customer = this.#deferring.values().next().value!
+    this.#deferring.delete(customer)
+    this.#deferring.add(customer)
+    return customer.deferred!.first
+  }
+
+  #remove(request: T): void {
+    const { customer, line } = request
+    this.#queued--
+    if (line === this.#line) {
+      this.#line.remove(request)
+      if (customer !== undefined) customer.lined--
+    } else {
+      customer!.deferred!.remove(request)
+      if (customer!.deferred!.size === 0) this.#deferring.delete(customer!)
+    }
+  }
+
+  /** Forgets a request that has ended, or was declined. Its customer's next one may then join the common line. */
+  leave(request: T): void {
+    const { customer, line } = request
+    if (line !== undefined) this.#remove(request)
+    if (customer === undefined) return
+    this.customers.leave(customer)
+    if (!customer.deferred?.size || !this.#hasRoom(customer)) return
+    const next = customer.deferred.first
+    this.#remove(next)
+    this.#queued++
+    this.#line.push(next)
+    customer.lined++
   }
 
   /** Whether a request that has waited can still be answered in time. One that has hardly waited gets its chance. */
@@ -103,7 +161,8 @@ export class AdmissionQueue<T extends Queued> {
     return leftMs > neededMs || this.#overloaded(leftMs + waitedMs, nowMs)
   }
 
-  started(nowMs: number): void {
+  started({ customer }: T, nowMs: number): void {
+    if (customer !== undefined && ++customer.running > this.share) this.#overShare = customer
     this.#progressMs = nowMs
     this.#running++
   }
@@ -116,7 +175,8 @@ export class AdmissionQueue<T extends Queued> {
     this.#blocking.add(ms)
   }
 
-  ended(startMs: number | undefined, nowMs: number): void {
+  ended({ customer }: T, startMs: number | undefined, nowMs: number): void {
+    if (customer !== undefined && --customer.running === this.share) this.#overShare = undefined
     this.#running--
     // Of handlers that overlap only one counts, since a single pause delays them all.
     if (startMs === undefined || startMs < this.#sampledMs) return

@@ -3,6 +3,7 @@
  * reaches, and keeps them until the requester's application has read them. Nodes may drop parts, so it sends them again
  * when the requester reports a gap (chunk-receiver.ts).
  */
+import type { MeshError } from '../../wire/errors.ts'
 import {
   type Credit,
   type StreamEnd,
@@ -11,6 +12,7 @@ import {
   WINDOW_CHUNKS,
 } from '../../wire/frames/requests.ts'
 import { encodeRows } from '../../wire/frames/rows.ts'
+import { limits } from '../../wire/limits.ts'
 import type { Clock } from '../base/clock.ts'
 
 /** After handlers have blocked the event loop for this long, their replies are sent and the socket is read. */
@@ -18,6 +20,8 @@ export const SLICE_MS = 2
 /** A part is sent at once when it has this many chunks or bytes. Otherwise it waits for the end of the turn. */
 const PART_CHUNKS = 128
 const PART_BYTES = 32 * 1024
+/** Bytes that are too many for one chunk are split into chunks of this size. */
+const PIECE_BYTES = 256 * 1024
 
 export class ChunkSender {
   /** The number of checks in a row at which no credit had arrived. */
@@ -33,6 +37,8 @@ export class ChunkSender {
   #sent = 0
   #unsentBytes = 0
   #round = 0
+  /** When the requester last read a chunk, or else when it asked for the stream. */
+  #readMs: number
   #end: StreamEnd = false
   #isStopped = false
   /** Set while `produce` waits for credit or for its turn. */
@@ -43,6 +49,12 @@ export class ChunkSender {
     this.#clock = clock
     this.#windowBytes = windowBytes
     this.#onUnsent = onUnsent
+    this.#readMs = clock.now()
+  }
+
+  /** Orders streams: first those that wait for their readers, and among equals the one that was read longest ago. */
+  static idlestFirst(a: ChunkSender, b: ChunkSender): number {
+    return Number(b.#isFull || b.hasEnded) - Number(a.#isFull || a.hasEnded) || a.#readMs - b.#readMs
   }
 
   get produced(): number {
@@ -66,15 +78,25 @@ export class ChunkSender {
     }
     this.#closeIterator = close
     let isExhausted = false
+    /** The unsent bytes of a chunk that is being split. */
+    let rest: Uint8Array | undefined
     try {
       for (let sliceEndMs = this.#clock.now() + SLICE_MS; !this.#isStopped;) {
-        // Like `for await`, this does not close an iterator that has ended or thrown.
-        isExhausted = true
-        const step = await iterator.next()
-        if (step.done) return
-        isExhausted = false
-        if (this.#isStopped) return
-        this.#push(encode(step.value))
+        if (rest === undefined) {
+          // Like `for await`, this does not close an iterator that has ended or thrown.
+          isExhausted = true
+          const step = await iterator.next()
+          if (step.done) return
+          isExhausted = false
+          if (this.#isStopped) return
+          const whole = encodeUnlessSplit(step.value, encode)
+          if (whole === undefined) rest = step.value as Uint8Array
+          else this.#push(whole)
+        }
+        if (rest !== undefined) {
+          this.#push(encode(rest.subarray(0, PIECE_BYTES)))
+          rest = rest.length > PIECE_BYTES ? rest.subarray(PIECE_BYTES) : undefined
+        }
         if (!this.#isFull && this.#clock.now() < sliceEndMs) continue
         await this.#mayGoOn()
         sliceEndMs = this.#clock.now() + SLICE_MS
@@ -126,6 +148,7 @@ export class ChunkSender {
     const read = this.#kept.splice(0, consumed - this.#consumed)
     for (const chunk of read) this.#keptBytes -= chunk.length
     this.#consumed += read.length
+    if (read.length > 0) this.#readMs = this.#clock.now()
     if (round > this.#round) {
       this.#round = round
       this.#sent = Math.min(this.#sent, received)
@@ -152,5 +175,16 @@ export class ChunkSender {
       const part: StreamPart = [first, this.#round, this.#sent === produced && this.#end, ...chunks]
       send(encodeRows([part]))
     } while (this.#sent < produced)
+  }
+}
+
+/** Returns undefined for bytes that do not fit into one chunk. */
+function encodeUnlessSplit(chunk: unknown, encode: (chunk: unknown) => Uint8Array): Uint8Array | undefined {
+  if (!(chunk instanceof Uint8Array)) return encode(chunk)
+  try {
+    return chunk.length > limits.smallMessageBytesMax ? undefined : encode(chunk)
+  } catch (error) {
+    if ((error as MeshError).code === 'PayloadTooLarge') return undefined
+    throw error
   }
 }

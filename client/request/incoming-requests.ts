@@ -27,7 +27,7 @@ import type { SessionContext } from '../publish/session-context.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { ChunkSender, SLICE_MS } from './chunk-sender.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
-import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
+import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf, reply } from './reply.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
 export const OPEN_MAX = 16_384
@@ -40,6 +40,13 @@ const GAP_MS = 50
 const WAIT_SHARE_MAX = 0.95
 /** Each check of the deadlines visits all requests, so checks are at least this far apart. */
 const CHECK_GAP_MS = 10
+
+/**
+ * A request waits this long for a customer that is over its share, or this part of its own time if that is less. Then
+ * one of that customer's streams is ended.
+ */
+const CLAIM_MS = 500
+const CLAIM_SHARE = 0.25
 
 const BUSY: NoReply = { unseen: true, busy: true }
 
@@ -91,12 +98,16 @@ export class IncomingRequests {
     const message = new ReceivedRequest({ id, topic, wallMs, bytes }, timeMs, caller)
     const request = new OpenRequest(message, responder, nowMs, leftMs, nowMs + timeMs)
     this.open.add(request)
-    if (windowBytes > 0) this.#addStream(request, windowBytes, nowMs)
     const { admission } = responder
+    const customer = admission.customers.enter(caller)
+    request.customer = customer
+    // A customer gets at most half of the open requests that the others leave.
+    if (customer !== undefined && customer.open > OPEN_MAX - this.open.size) return void this.#decline(request, BUSY)
+    if (windowBytes > 0) this.#addStream(request, windowBytes, nowMs)
     if (!this.#isPaused && admission.queued === 0 && !admission.isFull) return request
     if (!admission.offer(request, leftMs, nowMs)) return void this.#decline(request, BUSY)
     this.#backlogged.add(responder)
-    this.#deadlines.add(nowMs + WAIT_SHARE_MAX * leftMs)
+    this.#deadlines.add(admission.claimsSlot(request) ? claimMsOf(request) : nowMs + WAIT_SHARE_MAX * leftMs)
     return undefined
   }
 
@@ -160,7 +171,7 @@ export class IncomingRequests {
       }
     }
     request.startMs = nowMs
-    admission.started(nowMs)
+    admission.started(request, nowMs)
     const isDone = this.#run(request)
     const afterMs = this.#context.clock.now()
     admission.blocked(afterMs - nowMs)
@@ -255,7 +266,7 @@ export class IncomingRequests {
     if (cancelledBy !== undefined)
       deadlineMs = cancelledBy.code === 'Timeout' ? Math.min(deadlineMs, nowMs) : Number.POSITIVE_INFINITY
     // The duration of a stream depends on its reader, and says nothing about the next one.
-    responder.admission.ended(request.stream === undefined ? startMs : undefined, nowMs)
+    responder.admission.ended(request, request.stream === undefined ? startMs : undefined, nowMs)
     if (running > 0) responder.admission.learned!.ended(startMs, running, deadlineMs, nowMs)
     this.open.remove(request)
   }
@@ -279,6 +290,7 @@ export class IncomingRequests {
     // Silence is counted in checks, so that a stall of this process does not look like one of the requester.
     const checksSilence = nowMs >= this.#silenceCheckMs
     if (checksSilence) this.#silenceCheckMs = nowMs + FEEDBACK_MS
+    const claims = new Map<Served, number>()
     for (const request of this.open.all()) {
       const { stream, isQueued } = request
       if (!request.isOpen || request.cancelledBy !== undefined) continue
@@ -288,8 +300,34 @@ export class IncomingRequests {
       else if (stream && checksSilence && ++stream.silentChecks * FEEDBACK_MS > STREAM_SILENCE_MS)
         this.#cancel(request, callerLeft)
       else nextMs = Math.min(nextMs, dueMs, stream ? this.#silenceCheckMs : dueMs)
+      const { responder } = request
+      if (!responder.admission.claimsSlot(request)) continue
+      if (claimMsOf(request) <= nowMs) {
+        request.claimedMs = nowMs
+        claims.set(responder, (claims.get(responder) ?? 0) + 1)
+      }
+      nextMs = Math.min(nextMs, claimMsOf(request))
     }
+    for (const [responder, count] of claims) this.#reclaim(responder, count)
     return Math.max(nextMs, nowMs + CHECK_GAP_MS)
+  }
+
+  /** Ends up to `count` streams of the customer that is over its share. Its other handlers end by themselves. */
+  #reclaim({ admission: { overShare, share } }: Served, count: number): void {
+    if (overShare === undefined) return
+    const kept = this.open.all().filter((each) => each.customer === overShare && each.task && !each.cancelledBy)
+    const streams = kept.filter(({ stream }) => stream).sort((a, b) => ChunkSender.idlestFirst(a.stream!, b.stream!))
+    for (const request of streams.slice(0, Math.max(0, Math.min(count, kept.length - share))))
+      this.#endStream(
+        request,
+        'Aborted',
+        "the stream was ended, since others wait and its caller had over half of the responder's slots",
+      )
+  }
+
+  #endStream(request: OpenRequest, code: 'Aborted' | 'Closed', reason: string): void {
+    this.#reply([request.message.id, null, reason, { lost: true }])
+    this.#cancel(request, () => new MeshError(code, reason))
   }
 
   /** Gives back the queued requests of a responder that has closed, and ends its streams. */
@@ -297,10 +335,8 @@ export class IncomingRequests {
     for (const request of this.open.all()) {
       if (request.responder !== responder || !request.isOpen) continue
       if (request.isQueued) this.#decline(request, { unseen: true })
-      else if (request.stream !== undefined && request.cancelledBy === undefined) {
-        this.#reply([request.message.id, null, 'the responder was closed', { lost: true }])
-        this.#cancel(request, () => new MeshError('Closed', 'the responder was closed'))
-      }
+      else if (request.stream !== undefined && request.cancelledBy === undefined)
+        this.#endStream(request, 'Closed', 'the responder was closed')
     }
   }
 
@@ -344,7 +380,10 @@ export class IncomingRequests {
 /** Runs the handler of a request for a stream. An answer that is no stream becomes the only chunk. */
 async function produce({ responder, message }: OpenRequest, stream: ChunkSender): Promise<void> {
   const answer = await responder.handler(message)
-  const iterator = isStreamed(answer) ? iteratorOf(answer) : [answer].values()
+  // A `reply` is never split.
+  const iterator = isStreamed(answer)
+    ? iteratorOf(answer)
+    : [answer instanceof Uint8Array ? reply(answer) : answer].values()
   const { correlationId } = message
   await stream.produce(iterator, (chunk) => encodeAnswer(chunkOf(chunk), correlationId))
 }
@@ -355,6 +394,10 @@ function readError(error: unknown): Thrown {
   const isNested = thrown.info.name === 'MeshError' && thrown.info.code === 'Remote'
   const nested = isNested ? readThrown((error as MeshError).cause) : undefined
   return nested !== undefined && isAnswer(nested.info) ? nested : thrown
+}
+
+function claimMsOf({ claimedMs, leftMs }: OpenRequest): number {
+  return claimedMs + Math.min(CLAIM_MS, CLAIM_SHARE * leftMs)
 }
 
 function timedOut(): MeshError {

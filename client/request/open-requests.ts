@@ -4,6 +4,7 @@ import type { ParentRequest, Task } from '../base/handler-context.ts'
 import type { ReceivedRequest } from '../message/request-reply-message.ts'
 import type { AdmissionQueue, Queued } from './admission-queue.ts'
 import type { ChunkSender } from './chunk-sender.ts'
+import type { Customer } from './customers.ts'
 import type { RequestHandler } from './reply.ts'
 
 /** A responder, as far as its requests need it. */
@@ -13,14 +14,17 @@ export interface Served {
   readonly admission: AdmissionQueue<OpenRequest>
 }
 
-export class OpenRequest implements ParentRequest, Queued {
+export class OpenRequest implements ParentRequest, Queued<OpenRequest> {
   readonly message: ReceivedRequest
   readonly responder: Served
   readonly arrivedMs: number
   /** The time that the request had left at its arrival. For a stream that is the time until its first chunk. */
   readonly leftMs: number
   readonly deadlineMs: number
-  isQueued = false
+  line: object | undefined
+  customer: Customer<OpenRequest> | undefined
+  /** When the queued request last had another customer's stream ended, or else when it arrived. */
+  claimedMs: number
   startMs = 0
   /** How many handlers ran when this one began, if a learned limit counts it. Otherwise 0. */
   running = 0
@@ -36,9 +40,14 @@ export class OpenRequest implements ParentRequest, Queued {
     this.message = message
     this.responder = responder
     this.arrivedMs = arrivedMs
+    this.claimedMs = arrivedMs
     this.leftMs = leftMs
     this.deadlineMs = deadlineMs
     message.handledAs(this)
+  }
+
+  get isQueued(): boolean {
+    return this.line !== undefined
   }
 
   get isOpen(): boolean {
@@ -86,7 +95,7 @@ export class OpenRequests {
   }
 
   remove(request: OpenRequest): void {
-    if (request.isQueued) request.responder.admission.remove(request)
+    request.responder.admission.leave(request)
     const last = this.#all.pop()!
     if (last !== request) {
       this.#all[request.at] = last

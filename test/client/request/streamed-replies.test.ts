@@ -320,3 +320,31 @@ it.each<[unknown[]]>([[[0, 0, [{ toString: 1 }, {}]]], [[0, 0, null]], [[0, 0, f
     expect(ends).toEqual(['Protocol'])
   },
 )
+
+describe('bytes above the limit of a chunk', () => {
+  const bytes = Buffer.alloc(2_500_000, 'a row;')
+  const fitting = bytes.subarray(0, 1_048_000)
+  const tooLarge = bytes.subarray(0, 1_048_576)
+
+  it('are split, whatever their source, while bytes that fit stay whole', async () => {
+    const { caller, service } = await services()
+    await service.respond('blob', () => new Blob([bytes]).stream())
+    await service.respond('relay', () => service.requestStream('blob', 0))
+    await service.respond('chunks', async function* () {
+      yield* [fitting, tooLarge]
+    })
+    for (const name of ['blob', 'relay'])
+      expect(Buffer.concat((await read(caller.requestStream(name, 0))) as Buffer[]).equals(bytes), name).toBe(true)
+    const lengths = ((await read(caller.requestStream('chunks', 0))) as Buffer[]).map(({ length }) => length)
+    expect(lengths).toEqual([fitting.length, 262_144, 262_144, 262_144, 262_144])
+  })
+
+  it('fail as a reply, which is one message', async () => {
+    const { caller, service } = await services()
+    await service.respond('plain', () => tooLarge)
+    await service.respond('wrapped', async function* () {
+      yield reply(tooLarge)
+    })
+    for (const name of ['plain', 'wrapped']) expect(await read(caller.requestStream(name, 0))).toEqual(['Remote'])
+  })
+})

@@ -1,0 +1,161 @@
+/** How a responder shares its slots between principals with claims. */
+import { expect, it } from 'vitest'
+import { sleep } from '../../../client/base/timeouts.ts'
+import type { RequestHandler } from '../../../client/index.ts'
+import { AdmissionQueue, type Queued } from '../../../client/request/admission-queue.ts'
+import { OPEN_MAX } from '../../../client/request/incoming-requests.ts'
+import { FrameKind } from '../../../wire/frame.ts'
+import { encodeMessage } from '../../../wire/message/message.ts'
+import { fc, runs } from '../../support/property.ts'
+import { connected } from '../support/scene.ts'
+import { never } from './services.ts'
+
+const HOUR_MS = 3_600_000
+const WINDOW_BYTES = 64
+
+/** A request's token is the name of its caller and a number. The caller `service` has no claims. */
+async function responder(concurrency: number | undefined, handler: RequestHandler<string>) {
+  const { node, clock, client } = await connected()
+  const started: string[] = []
+  const responding = client.respond<string>(
+    'a',
+    (request) => {
+      started.push(request.body)
+      return handler(request)
+    },
+    { concurrency },
+  )
+  await clock.settle()
+  await responding
+  const [listener] = node.listeners.keys()
+  const counts = new Map<string, number>()
+  const rowOf = (sub: string, leftMs: number, windowBytes: number) => {
+    const number = counts.set(sub, (counts.get(sub) ?? 0) + 1).get(sub)
+    const caller = { user: 'web', subject: sub, ...(sub !== 'service' && { placeholders: { user: 'web', sub } }) }
+    const token = `${sub}${number}`
+    return [
+      token,
+      'a',
+      encodeMessage(token, undefined),
+      leftMs,
+      listener!,
+      JSON.stringify(caller),
+      windowBytes,
+    ] as const
+  }
+  const ask = async (sub: string, count: number, leftMs = HOUR_MS, windowBytes = 0) => {
+    node.socket.say(
+      FrameKind.requested,
+      Array.from({ length: count }, () => rowOf(sub, leftMs, windowBytes)),
+    )
+    await clock.settle()
+  }
+  const failed = () => node.replies.filter(([, message]) => message === null).map(([token]) => token)
+  return { node, clock, started, ask, failed }
+}
+
+async function* endless() {
+  for (;;) yield 'a row'
+}
+
+it("starts the requests of others before a customer's backlog, and declines none for that backlog", async () => {
+  const { clock, started, ask, failed } = await responder(4, () => sleep(clock, 100))
+  await ask('ann', 200)
+  await clock.advance(950)
+  const before = started.length
+  await ask('bob', 2, 500)
+  await ask('service', 1, 500)
+  await clock.advance(100)
+  expect(started.slice(before, before + 3)).toEqual(['bob1', 'bob2', 'service1'])
+  await clock.advance(5_000)
+  expect(started.filter((each) => each.startsWith('ann'))).toEqual(Array.from({ length: 200 }, (_, i) => `ann${i + 1}`))
+  expect(failed()).toEqual([])
+})
+
+it('gives a single slot to customers in turn', async () => {
+  const { clock, started, ask } = await responder(1, () => sleep(clock, 100))
+  await ask('ann', 3)
+  await ask('bob', 3)
+  await clock.advance(1_000)
+  expect(started).toEqual(['ann1', 'bob1', 'ann2', 'bob2', 'ann3', 'bob3'])
+})
+
+it("ends a customer's idlest streams for those who wait, down to half of the slots", async () => {
+  const { node, clock, started, ask, failed } = await responder(6, ({ body, signal }) =>
+    body === 'ann1' ? sleep(clock, HOUR_MS, signal) : endless(),
+  )
+  await ask('ann', 7, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(5_000)
+  expect(failed()).toEqual([])
+  node.socket.say(FrameKind.feedback, [['ann2', 0, 1, 1, 0, WINDOW_BYTES]])
+  await ask('bob', 2, 5_000, WINDOW_BYTES)
+  await clock.advance(400)
+  expect(failed()).toEqual([])
+  await clock.advance(200)
+  expect([failed(), started.slice(6)]).toEqual([
+    ['ann3', 'ann4'],
+    ['bob1', 'bob2'],
+  ])
+  await ask('service', 3, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(5_000)
+  expect([failed().slice(2), started.slice(8)]).toEqual([['ann5'], ['service1']])
+})
+
+it.each([
+  ['the streams of a caller without claims', 'service', WINDOW_BYTES],
+  ["a customer's other requests", 'ann', 0],
+])('does not end %s', async (_, sub, windowBytes) => {
+  const signals: AbortSignal[] = []
+  const { clock, ask } = await responder(4, ({ signal }) => {
+    signals.push(signal)
+    return windowBytes > 0 ? endless() : never()
+  })
+  await ask(sub, 4, HOUR_MS, windowBytes)
+  await ask('bob', 1)
+  await clock.advance(5_000)
+  expect(signals.map(({ aborted }) => aborted)).toEqual([false, false, false, false])
+})
+
+it('leaves half of the open requests to others, without a concurrency', async () => {
+  const { started, ask, failed } = await responder(undefined, never)
+  await ask('ann', OPEN_MAX / 2 + 1)
+  await ask('bob', 1)
+  expect([failed(), started.at(-1)]).toEqual([[`ann${OPEN_MAX / 2 + 1}`], 'bob1'])
+})
+
+it('gives a customer more than its share only while all who wait have theirs, and loses no request', async () => {
+  interface Request extends Queued<Request> {
+    readonly sub: string
+  }
+  const step = fc.tuple(fc.constantFrom('ann', 'ann', 'bob', 'eve', '', 'end', 'end', 'cancel'), fc.nat(99))
+  const check = (concurrency: number, steps: [string, number][]) => {
+    const admission = new AdmissionQueue<Request>(concurrency)
+    const [running, queued]: [Request[], Request[]] = [[], []]
+    const hasShare = (sub: string) => sub !== '' && running.filter((each) => each.sub === sub).length >= admission.share
+    for (const [sub, drawn] of steps) {
+      if (sub === 'end' || sub === 'cancel') {
+        const from = sub === 'end' ? running : queued
+        const [request] = from.splice(drawn % from.length, 1)
+        if (request && sub === 'end') admission.ended(request, undefined, 0)
+        if (request) admission.leave(request)
+      } else {
+        const customer = admission.customers.enter(sub && JSON.stringify({ placeholders: { user: 'web', sub } }))
+        queued.push({ sub, customer, line: undefined })
+        expect(admission.offer(queued.at(-1)!, HOUR_MS, 0)).toBe(true)
+      }
+      while (admission.queued > 0 && !admission.isFull) {
+        const request = admission.take()
+        const oldestOfCaller = queued.findIndex(({ sub }) => sub === request.sub)
+        expect(queued.splice(oldestOfCaller, 1)[0]).toBe(request)
+        if (hasShare(request.sub)) expect(queued.every(({ sub }) => hasShare(sub))).toBe(true)
+        admission.started(request, 0)
+        running.push(request)
+      }
+      const over = running.find(({ customer }) => customer !== undefined && customer.running > admission.share)
+      expect([admission.queued, admission.overShare === over?.customer]).toEqual([queued.length, true])
+    }
+  }
+  await fc.assert(fc.property(fc.integer({ min: 1, max: 7 }), fc.array(step, { size: 'medium' }), check), {
+    numRuns: runs(1_000),
+  })
+})
