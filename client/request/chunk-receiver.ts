@@ -7,6 +7,7 @@ import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
 import {
   type Credit,
+  type Ending,
   isAnswer,
   readErrorDetails,
   type StreamPart,
@@ -34,7 +35,7 @@ export interface StreamedRequest {
   /** Starts the timeout when the application begins to wait for a chunk, and stops it when one has arrived. */
   setWaiting(isWaiting: boolean): void
   /** Ends the request, with `error` if the stream has failed. */
-  end(how: 'completed' | 'failed' | 'aborted', error?: MeshError): void
+  end(how: keyof typeof Ending, error?: MeshError): void
 }
 
 const done: IteratorResult<Message> = { done: true, value: undefined }
@@ -98,7 +99,7 @@ export class ChunkReceiver implements AsyncIterableIterator<Message> {
       const error = new MeshError('Remote', `request to '${this.#topic}': ${text}`, {
         cause: thrownError(text, details),
       })
-      request.end(isAnswer(details) ? 'completed' : 'failed', error)
+      request.end(isAnswer(details) ? 'answeredWithError' : 'failed', error)
     }
   }
 

@@ -74,6 +74,7 @@ const outcomeOfEnding: Readonly<Record<Ending, Outcome>> = {
   [Ending.timedOut]: Outcome.timeout,
   [Ending.completed]: Outcome.answered,
   [Ending.failed]: Outcome.failed,
+  [Ending.answeredWithError]: Outcome.answered,
 }
 
 export interface RequestsOptions {
@@ -233,7 +234,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const [ending] = feedback
     if (ending === 0) waiting.heardMs = nowMs
     else {
-      waiting.end(outcomeOfEnding[ending], nowMs)
+      waiting.end(outcomeOfEnding[ending], nowMs, ending === Ending.failed || ending === Ending.answeredWithError)
       this.#waiting.delete(requester, request)
     }
   }
@@ -469,7 +470,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       )
     }
     if (!reply.unseen) {
-      waiting.end(outcomeOf(reply), nowMs)
+      waiting.end(outcomeOf(reply), nowMs, reply.message === null)
       return this.#finish(reply)
     }
     const record = waiting.release()

@@ -1,6 +1,7 @@
 /**
  * Picks the responder of a request. That is round robin per topic, as long as the responders are alike. A responder
  * loses its turn to one that is clearly cheaper (responder-load.ts), and a busy topic prefers those of this node.
+ * A stream goes to the responder with the fewest streams.
  *
  * The replica caches a list of responders for each topic, and the round-robin position is tied to that list. The
  * replica builds a new list when any responder changes, or when it has cached too many topics. The rotation then
@@ -9,6 +10,7 @@
 import { ShuffledRoundRobin } from '../../wire/collections/shuffled-round-robin.ts'
 import type { Attachment, Listener, Machine } from '../machine/index.ts'
 import type { RequestStats, ResponderRecord } from './request-stats.ts'
+import type { ResponderLoad } from './responder-load.ts'
 import type { ShutdownHandover } from './shutdown-handover.ts'
 import type { Waiting } from './waiting-requests.ts'
 
@@ -59,11 +61,12 @@ export class ResponderPicker {
     const rotation = this.#rotationOf(waiting.topic, nowMs)
     if (rotation === undefined) return undefined
     const { all, near, rounds } = rotation
+    const isStream = waiting.windowBytes > 0
     if (this.#handover.isAnyStopping || waiting.wasRefused || waiting.isAddressed) {
       const willing = (waiting.isAddressed ? [rotation.byListener.get(waiting.listener) ?? []].flat() : all).filter(
         ({ to }) => this.#handover.stageOf(to.node) === 0 && !waiting.isRefusedBy(to.epoch, nowMs),
       )
-      return willing.length === 0 ? undefined : cheapest(willing, drawn, nowMs)
+      return willing.length === 0 ? undefined : cheapest(willing, isStream, drawn, nowMs)
     }
     if (all.length === 1) return all[0]
     if (nowMs >= rotation.secondEndsMs) {
@@ -71,14 +74,17 @@ export class ResponderPicker {
       rotation.picked = 0
     }
     if (++rotation.picked > SPREAD_PER_SECOND && near.length > 0) {
-      const nearest = near.length === 1 ? near[0]! : cheapest(near, drawn, nowMs)
-      if (nearest.record.load.answersWithin(NEAR_MS, nowMs)) return nearest
+      const nearest = near.length === 1 ? near[0]! : cheapest(near, isStream, drawn, nowMs)
+      const { load } = nearest.record
+      const isDoubtful = load.hasErrors && load.isDoubtfulBeside(cheapest(all, isStream, drawn, nowMs).record.load)
+      if (!isDoubtful && load.answersWithin(NEAR_MS, nowMs)) return nearest
     }
     const next = rounds.next(drawn)
     const { load } = next.record
-    if (load.isDueForProbe(nowMs)) return next
-    const rival = cheapest(all, drawn, nowMs)
-    return load.cost(nowMs) > TOLERANCE * rival.record.load.cost(nowMs) ? rival : next
+    // The number of streams is known without a probe.
+    if ((!isStream || load.isFailing || load.hasErrors) && load.isDueForProbe(nowMs)) return next
+    const rival = cheapest(all, isStream, drawn, nowMs)
+    return costRatio(load, rival.record.load, isStream, nowMs) > (isStream ? 1 : TOLERANCE) ? rival : next
   }
 
   /** The record of one of the topic's responders, if that is attached. */
@@ -124,18 +130,18 @@ export class ResponderPicker {
 }
 
 /** The cheapest of a few consecutive candidates, from a random position on. */
-function cheapest(candidates: readonly Candidate[], drawn: number, nowMs: number): Candidate {
+function cheapest(candidates: readonly Candidate[], isStream: boolean, drawn: number, nowMs: number): Candidate {
   const { length } = candidates
   // The lowest bits have chosen whose turn it is.
   const first = (drawn >>> 8) % length
   let found = candidates[first]!
-  let least = found.record.load.cost(nowMs)
   for (let i = 1; i < Math.min(length, RIVALS_MAX); i++) {
     const candidate = candidates[(first + i) % length]!
-    const cost = candidate.record.load.cost(nowMs)
-    if (cost >= least) continue
-    found = candidate
-    least = cost
+    if (costRatio(found.record.load, candidate.record.load, isStream, nowMs) > 1) found = candidate
   }
   return found
+}
+
+function costRatio(load: ResponderLoad, rival: ResponderLoad, isStream: boolean, nowMs: number): number {
+  return load === rival ? 1 : load.cost(rival, isStream, nowMs) / rival.cost(load, isStream, nowMs)
 }

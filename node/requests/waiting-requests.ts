@@ -91,6 +91,7 @@ export class Waiting {
   /** Adds the request to the load of its responder. */
   begin(record: ResponderRecord, nowMs: number): void {
     record.load.begin(nowMs)
+    if (this.windowBytes > 0) record.load.placedStreams++
     this.listener = record.listener
     this.#record = record
     this.#sentMs = nowMs
@@ -101,33 +102,40 @@ export class Waiting {
     const record = this.#record
     if (this.#hasParts || record === undefined) return
     this.#hasParts = true
-    record.load.answered(nowMs - this.#sentMs, nowMs)
+    record.load.answered(nowMs - this.#sentMs, nowMs, true)
     record.load.streams++
     record.time(nowMs - this.#sentMs)
   }
 
   /** Takes the request off the load of its responder, and counts its outcome there. Further calls do nothing. */
-  end(outcome: Outcome, nowMs: number): void {
-    const record = this.#record
+  end(outcome: Outcome, nowMs: number, isError = false): void {
+    const record = this.#takeRecord()
     if (record === undefined) return
-    this.#record = undefined
     record.count(outcome)
     const tookMs = nowMs - this.#sentMs
     const isFailure = outcome !== Outcome.answered && outcome !== Outcome.cancelled
     if (this.#hasParts) {
+      if (isError) record.load.endedStreamWithError()
       record.load.streams--
       if (isFailure) record.load.failed()
       return
     }
     if (outcome === Outcome.answered || outcome === Outcome.failed) record.time(tookMs)
-    if (outcome === Outcome.answered) record.load.answered(tookMs, nowMs)
-    else record.load.unanswered(isFailure, tookMs, nowMs)
+    if (outcome !== Outcome.answered) record.load.unanswered(isFailure, tookMs, nowMs)
+    else if (isError) record.load.answeredWithError(tookMs, nowMs)
+    else record.load.answered(tookMs, nowMs)
+  }
+
+  #takeRecord(): ResponderRecord | undefined {
+    const record = this.#record
+    this.#record = undefined
+    if (record !== undefined && this.windowBytes > 0) record.load.placedStreams--
+    return record
   }
 
   /** Takes the request off the load of its responder without an outcome, and returns that responder's record. */
   release(): ResponderRecord | undefined {
-    const record = this.#record
-    this.#record = undefined
+    const record = this.#takeRecord()
     if (!this.#hasParts) record?.load.drop()
     else if (record !== undefined) record.load.streams--
     this.#hasParts = false

@@ -380,3 +380,29 @@ it('nonces are safe integers, and none is repeated', () => {
   expect(new Set(drawn).size).toBe(drawn.length)
   expect(Math.max(...drawn)).toBeGreaterThan(2 ** 52)
 })
+
+it.each([
+  ['answers', false, 'near'],
+  ['gives only errors with a code and data', true, 'far'],
+])('when the responder of a busy node %s, most requests go to the better one', async (_, isBroken, better) => {
+  const { nodes, requester, responder: far } = pair()
+  const near = nodes.client('n1')
+  near.control({ type: 'listen', pattern: 'a' })
+  const got = { near: 0, far: 0 }
+  for (let round = 0; round < 40; round++) {
+    for (let i = 1; i <= 10; i++) nodes.ask(requester, 10 * round + i, 'a')
+    for (const [name, client, node] of [
+      ['near', near, 'n1'],
+      ['far', far, 'n2'],
+    ] as const) {
+      for (const [token] of (await nodes.requested(client)).slice(got[name])) {
+        got[name]++
+        nodes
+          .on(node)
+          .answer([isBroken && name === 'near' ? [token, null, 'no', { code: 1, data: message }] : [token, message]])
+      }
+    }
+    await turn()
+  }
+  expect(got[better as keyof typeof got]).toBeGreaterThan(260)
+})

@@ -28,8 +28,8 @@ export type RequestItem = readonly [
   listener?: number,
 ]
 
-/** Why a requester no longer waits. `completed` and `failed` acknowledge the end of a stream. */
-export const Ending = { aborted: 1, timedOut: 2, completed: 3, failed: 4 } as const
+/** Why a requester no longer waits. The last three acknowledge the end of a stream. */
+export const Ending = { aborted: 1, timedOut: 2, completed: 3, failed: 4, answeredWithError: 5 } as const
 export type Ending = (typeof Ending)[keyof typeof Ending]
 
 /** The state of a stream at its requester. It may be lost, repeated or reordered without harm. */

@@ -157,6 +157,8 @@ describe('a responder without a concurrency', () => {
 })
 
 describe('of three responders', () => {
+  const answer = Object.assign(new Error('sold out'), { code: 'OUT', data: {} })
+
   async function withThird(third: (take: (ms: number) => Promise<void>) => unknown) {
     const scene = await services()
     const got = [0, 0, 0]
@@ -172,6 +174,7 @@ describe('of three responders', () => {
   it.each([
     ['is stuck', never],
     ['fails at once', () => Promise.reject(new Error('no database'))],
+    ['at once gives errors with a code and data', () => Promise.reject(answer)],
     ['is ten times slower', (take: (ms: number) => Promise<void>) => take(100)],
   ])('one that %s gets hardly any requests', async (_, third) => {
     const { load, got } = await withThird(third)
@@ -179,11 +182,71 @@ describe('of three responders', () => {
     expect(got[2]).toBeLessThan(25)
   })
 
-  it('one whose errors are answers keeps its share', async () => {
-    const answer = Object.assign(new Error('sold out'), { code: 'OUT', data: {} })
-    const { load, got } = await withThird((take) => take(10).then(() => Promise.reject(answer)))
-    await load('a', 300, 5, 1_000)
-    expect(Math.min(...got)).toBeGreaterThan(80)
+  it.each([
+    [0.5, 0.5, 0.25, 0.42],
+    [1, 1, 0.25, 0.42],
+    [0.5, 1, 0, 0.05],
+    [0.9, 1, 0, 0.36],
+  ])('with error answers to %f of the requests, one that has %f gets from %f to %f of them', async (...shares) => {
+    const [usual, third, least, most] = shares
+    const { connect, take, load } = await services()
+    const got = [0, 0, 0]
+    for (const [i, share] of [usual, usual, third].entries()) {
+      await (await connect()).respond('a', async () => {
+        const isError = (++got[i]! * Math.SQRT2) % 1 < share
+        if (share === usual) await take(20)
+        if (isError) throw answer
+      })
+    }
+    await load('a', 600, 5, 1_000)
+    expect(got[2]! / 600).toSatisfy((share: number) => share >= least && share <= most)
+  })
+
+  it.each([0, 2_000])(
+    'the one with the fewest streams gets the next, %i ms later, whatever its latency',
+    async (ms) => {
+      const { mesh, caller, connect, take } = await services()
+      const open = [0, 0, 0]
+      const respond = async (i: number) =>
+        await (await connect()).respond('a', async function* () {
+          if (++open[i]! === 2 && i === 0) await take(900)
+          yield i
+          await never()
+        })
+      const watch = async (count: number, everyMs: number) => {
+        for (let i = 0; i < count; i++) {
+          void endOf(caller.requestStream('a', 0).next())
+          if (everyMs > 0) await mesh.advance(everyMs)
+        }
+        await mesh.advance(1)
+      }
+      await Promise.all([respond(0), respond(1)])
+      await watch(6, 1_000)
+      await respond(2)
+      await watch(3, ms)
+      expect(open).toEqual([3, 3, 3])
+      await watch(12, ms)
+      expect(open).toEqual([7, 7, 7])
+    },
+  )
+
+  it.each([
+    ['is stuck', never],
+    ['gives only errors', () => Promise.reject(answer)],
+    [
+      'gives an error after each first chunk',
+      async function* () {
+        yield 0
+        throw answer
+      },
+    ],
+  ])('one that %s gets few streams', async (_, third) => {
+    const { mesh, caller, got } = await withThird(third)
+    for (let i = 0; i < 300; i++) {
+      void endOf(Array.fromAsync(caller.requestStream('a', 0, { timeoutMs: 1_000 })))
+      await mesh.advance(5)
+    }
+    expect(got[2]).toBeLessThan(25)
   })
 
   it('one that has recovered gets its share again', async () => {
