@@ -82,6 +82,8 @@ export interface NodeExtras<List extends AdapterList> {
   readonly adapters?: List
   /** Whether the node keeps running after its removal, so that an operator can add it again. Default: it fails. */
   readonly outlivesRemoval?: boolean
+  /** Whether a node with `join` asks to vote while the cluster has fewer than three voters. Default: it does not. */
+  readonly votesIfNeeded?: boolean
 }
 
 interface NodeParts {
@@ -97,6 +99,7 @@ interface NodeParts {
   readonly certificates: Certificates | undefined
   readonly adapters: AdapterList
   readonly failsWhenRemoved: boolean
+  readonly votesIfNeeded: boolean
 }
 
 export class Node {
@@ -204,6 +207,7 @@ export class Node {
         certificates,
         adapters,
         failsWhenRemoved: extras.outlivesRemoval !== true,
+        votesIfNeeded: extras.votesIfNeeded === true,
       }
       node = new Node(parts)
       await node.#listen()
@@ -259,6 +263,8 @@ export class Node {
         }),
       ownToken: this.#ownToken,
       failsWhenRemoved: parts.failsWhenRemoved,
+      votesIfNeeded: parts.votesIfNeeded,
+      bootstrapsAtOnce: process.env.MESHMQ_BOOTSTRAP_AT_ONCE === '1',
       fetchDocument,
       isWriteStalled: () => this.#stallDetector.isStalled,
       memoryBytes: () => process.memoryUsage.rss(),

@@ -12,6 +12,8 @@ export {
   isSameMember,
   type Member,
   type Membership,
+  memberIds,
+  vanishedMembers,
 } from './base/membership.ts'
 export type { AppendRequest, InstallRequest, Message, VoteRequest } from './base/message.ts'
 export type { RaftOptions } from './base/options.ts'

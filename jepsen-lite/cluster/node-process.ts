@@ -250,7 +250,7 @@ export class NodeProcess {
     // reaches only the harness.
     const child = spawn(program, args, {
       stdio: ['ignore', output, output, 'ipc'],
-      env: { ...process.env, ...env },
+      env: { ...process.env, MESHMQ_BOOTSTRAP_AT_ONCE: '1', ...env },
       detached: true,
       windowsHide: true,
     })

@@ -30,7 +30,7 @@ export interface BaseNodeOptions {
   /**
    * Whether this node joins as a voter, which it becomes when it has kept up with the log for 10 seconds. With this
    * option, a node also joins through the members in `cluster`, if they have a cluster already. Flag: `--voter`. Default:
-   * false, so a node with `join` stays a learner.
+   * false, so a node with `join` stays a learner. But `meshmq start` then votes while there are fewer than three voters.
    */
   readonly voter?: boolean | undefined
   /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */

@@ -33,6 +33,7 @@ import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
 import { encodeNodeCommand, NODES_MAX } from '../machine/index.ts'
 import { AddressBook } from '../members/address-book.ts'
+import { BootstrapGuard } from '../members/bootstrap-guard.ts'
 import { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { MemberReplacer } from '../members/member-replacer.ts'
 import type { MemberRequests } from '../members/member-requests.ts'
@@ -84,6 +85,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly operations: MembershipOperations
   readonly replacer: MemberReplacer
   readonly addresses: AddressBook
+  readonly bootstrapGuard: BootstrapGuard
   readonly membershipService: MembershipService
   readonly gateway: Gateway
   readonly requests: Requests
@@ -131,6 +133,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       applied: () => this.replica.membership,
       newest: () => this.replica.driver.status().membership,
     })
+    this.bootstrapGuard = new BootstrapGuard({ ...options, identity: storage.identity, onFatal: this.#onFatal })
     this.replica = this.#makeReplica()
     this.memory = new AlarmReporter({
       clock: options.clock,
@@ -432,12 +435,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   }
 
   #makeReplacer(): MemberReplacer {
-    const { clock, config, mesh } = this.#options
+    const { config, mesh } = this.#options
     return new MemberReplacer({
-      clock,
       logger: config.logger,
       own: config.id,
-      urlOf: (id) => this.addresses.urlOf(id),
       driver: this.replica.driver,
       applied: this.replica,
       mesh,
@@ -446,7 +447,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   }
 
   #makeMembershipService(): MembershipService {
-    const { clock, config, failsWhenRemoved, mesh, vanishedAfterMs } = this.#options
+    const { clock, config, failsWhenRemoved, mesh, vanishedAfterMs, votesIfNeeded } = this.#options
     const { addresses, operations, replica } = this
     const onRemoved = (): void => {
       const advice = 'to bring it back, empty its data directory, and start it with the option join'
@@ -459,7 +460,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock,
       config,
       vanishedAfterMs,
+      votesIfNeeded,
       replica,
+      replacer: this.replacer,
+      upgrade: this.machineUpgrade,
       isHeapFull: () => this.heap?.raisesAlarm === true && this.heap.level !== 'none',
       mesh,
       addresses,
@@ -532,6 +536,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       stalledGroups: this.#stalledGroups,
       machineUpgrade: this.machineUpgrade,
       addresses: this.addresses,
+      bootstrapGuard: this.bootstrapGuard,
       ownMembership: this.membershipService.own,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,
@@ -576,8 +581,6 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.segments.start()
     this.replica.start()
     this.checkpointing.start()
-    this.replacer.start()
-    this.machineUpgrade.start()
     this.#divergenceGuard.start()
     this.addresses.update()
     this.mesh.start(this)
@@ -606,9 +609,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   async #stop(): Promise<void> {
     const hasFailed = this.#failure !== undefined
     this.readiness.close(stoppedError())
-    this.replacer.stop()
     this.membershipService.stop()
-    this.machineUpgrade.stop()
     this.#divergenceGuard.stop()
     if (!hasFailed && this.replica.ready) await this.#drain()
     this.readiness.end()
@@ -641,6 +642,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.backups.stop()
     this.bucket.stop()
     this.members.stop()
+    this.operations.stop()
     this.checkpointing.stop()
     this.segments.stop()
     this.replica.stop()

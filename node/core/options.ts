@@ -43,6 +43,10 @@ export interface NodeCoreOptions {
   readonly raiseAfterMs?: number
   /** How long a learner that has joined by itself may be unreachable before it is removed. Default: ten minutes. */
   readonly vanishedAfterMs?: number
+  /** Whether founders skip their wait for the members of an earlier cluster, since there can be none. Default: they wait. */
+  readonly bootstrapsAtOnce?: boolean
+  /** Whether a node with `join` asks to vote while the cluster has fewer than three voters. Default: it does not. */
+  readonly votesIfNeeded?: boolean
   /** Whether a removal from the cluster is a fatal error. Default: the node waits to be stopped, or added again. */
   readonly failsWhenRemoved?: boolean
   /** Whether a write to the log is stalled. Default: not checked. */

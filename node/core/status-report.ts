@@ -2,7 +2,7 @@
  * The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading.
  */
 
-import { isSameMember, type Member, majorityOf, type PeerStatus, type RaftStatus } from '../../raft/index.ts'
+import { isSameMember, type Member, majorityOf, memberIds, type PeerStatus, type RaftStatus } from '../../raft/index.ts'
 import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
 import { isMarker } from '../../wire/model/links/marker.ts'
 import { SCHEDULES_WARNING } from '../../wire/model/management/problems.ts'
@@ -34,9 +34,9 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/table/row.ts'
 import { type Boot, type Machine, PAGE_BYTES, type QueueView } from '../machine/index.ts'
 import type { AddressBook } from '../members/address-book.ts'
+import type { BootstrapGuard } from '../members/bootstrap-guard.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
-import { unaddressed } from '../members/member-replacer.ts'
 import type { OwnMembership } from '../members/own-membership.ts'
 import { spareVoters } from '../members/spare-voters.ts'
 import type { AlarmReporter } from '../memory/alarm-reporter.ts'
@@ -76,6 +76,7 @@ export interface StatusReporterOptions {
   readonly bucket: Pick<NodeBucket, 'metrics' | 'warnings'>
   readonly stalledGroups: { readonly count: number }
   readonly machineUpgrade: MachineUpgrade
+  readonly bootstrapGuard: BootstrapGuard
   readonly addresses: AddressBook
   readonly ownMembership: Pick<OwnMembership, 'refusal' | 'waitsForHeap'>
   readonly wal: Wal
@@ -210,9 +211,9 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   #memberWarnings(): string[] {
-    const { addresses, config, mesh, ownMembership, replica } = this.#options
-    const warnings: string[] = []
-    const unaddressedIds = unaddressed(replica.membership, (id) => addresses.urlOf(id))
+    const { addresses, bootstrapGuard, config, mesh, ownMembership, replica } = this.#options
+    const warnings = bootstrapGuard.warnings(replica.driver.status().membership)
+    const unaddressedIds = addresses.unaddressed()
     if (unaddressedIds.length > 0) {
       const advice = "start each with --join, or run 'meshmq cluster add ID URL'"
       warnings.push(`no address of ${unaddressedIds.join(', ')}: ${advice}`)
@@ -226,7 +227,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     if (ownMembership.waitsForHeap) warnings.push('this node stays a learner until its heap has room')
     const voters = replica.membership!.voters.length
     // A single node is no cluster that has lost its redundancy.
-    if (voters > 1 && this.#spareVoters() < 1) {
+    if (memberIds(replica.membership).length > 1 && this.#spareVoters() < 1) {
       warnings.push(`no further voter may fail: the cluster needs ${majorityOf(voters)} of its ${voters} voters`)
     }
     return warnings

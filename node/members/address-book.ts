@@ -7,7 +7,7 @@
  * dials what its options name, and the leader that those name. It uses that membership's addresses only when its options
  * have led it to one of them.
  */
-import { allMembers, isSameMember, type Member, type Membership } from '../../raft/index.ts'
+import { allMembers, isSameMember, type Member, type Membership, memberIds } from '../../raft/index.ts'
 import { isDialable, isLoopbackUrl } from '../config/address.ts'
 import { dialedUrl, type NodeConfig } from '../config/config.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
@@ -15,7 +15,7 @@ import type { Mesh } from '../peers/mesh.ts'
 
 export interface AddressBookOptions {
   readonly config: NodeConfig
-  readonly mesh: Pick<Mesh, 'follow' | 'identities' | 'self' | 'urlOf'>
+  readonly mesh: Pick<Mesh, 'follow' | 'identities' | 'peerIds' | 'self' | 'urlOf'>
   /** Whether clients must log in. */
   readonly needsLogin: () => boolean
   readonly applied: () => Membership | undefined
@@ -26,6 +26,8 @@ export class AddressBook {
   readonly #options: AddressBookOptions
   /** The addresses that the answers to this node's calls have named, by id. Its log may not list those nodes. */
   readonly #hints = new Map<string, string>()
+  /** Where calls have reached the nodes of a cluster. A node without a membership cannot tell which entries are outdated. */
+  readonly #reached = new Map<string, string>()
 
   constructor(options: AddressBookOptions) {
     this.#options = options
@@ -48,17 +50,35 @@ export class AddressBook {
     this.update()
   }
 
+  onReached({ clusterId, node }: PeerIdentity, url: string): void {
+    if (clusterId !== undefined && this.#options.newest() === undefined) this.#reached.set(node, url)
+  }
+
   forgetHints(): void {
     this.#hints.clear()
+    this.#reached.clear()
   }
 
   /** This node, the members, and the nodes of the option `cluster` that are not known to be removed. */
   ids(): string[] {
     const { applied, config, newest } = this.#options
-    const members = [...allMembers(applied()), ...allMembers(newest())].map(({ id }) => id)
+    const members = memberIds(applied(), newest())
     const removed = newest()?.removed?.map(({ id }) => id) ?? []
     const configured = Object.keys(config.cluster).filter((id) => members.includes(id) || !removed.includes(id))
     return [...new Set([...configured, ...members, config.id])]
+  }
+
+  /** The members that the other nodes know, but this one cannot dial. */
+  unaddressed(): string[] {
+    const ids = new Set(allMembers(this.#options.applied()).flatMap(({ id, url }) => (url === undefined ? id : [])))
+    return [...ids].filter((id) => this.urlOf(id) === undefined)
+  }
+
+  /** The addresses that the connected nodes advertise. */
+  advertised(): string[] {
+    const { mesh } = this.#options
+    const urls = mesh.peerIds.flatMap((id) => mesh.identities(id)).flatMap(({ url }) => url ?? [])
+    return urls.filter((url) => this.trusts(url)).map((url) => this.toDial(url))
   }
 
   urlOf(id: string): string | undefined {
@@ -124,6 +144,7 @@ export class AddressBook {
   #configured(id: string): string | undefined {
     const { cluster } = this.#options.config
     if (!Object.hasOwn(cluster, id)) return undefined
+    if (this.#options.newest() === undefined) return this.#reached.get(id) ?? cluster[id]
     return this.#stored(id)?.formerUrls?.some((url) => isSameHost(url, cluster[id])) ? undefined : cluster[id]
   }
 

@@ -5,110 +5,86 @@
  *
  * A new leader starts both waits again.
  */
-import { type Clock, isSameMember, type LogIndex, type Member, type RaftDriver } from '../../raft/index.ts'
-import { MeshError } from '../../wire/errors.ts'
-import type { Logger } from '../logging/logger.ts'
-import type { Mesh } from '../peers/mesh.ts'
-import type { MembershipOperations } from './membership-operations.ts'
+import { isAmong, isSameMember, type LogIndex, type Member } from '../../raft/index.ts'
+import { type DueChange, FOURTH_FORMAT_FROM_VERSION, type MemberParts, VOTERS_NEEDED } from './member-parts.ts'
 
 /** How long a learner must have kept up before it is promoted, milliseconds. */
 export const PROMOTE_AFTER_MS = 10_000
 /** How long a learner must have been unreachable before it is removed, milliseconds. */
 export const VANISHED_AFTER_MS = 10 * 60_000
 /** The same while it takes the last place from a node that wants to join. */
-const DISPLACED_AFTER_MS = 10_000
-
-export interface JoinedLearnersOptions {
-  readonly clock: Clock
-  readonly logger: Logger
-  /** How long a removal waits for its commit, milliseconds. */
-  readonly timeoutMs: number
-  readonly vanishedAfterMs?: number | undefined
-  readonly driver: Pick<RaftDriver, 'status' | 'changeMembership'>
-  readonly mesh: Pick<Mesh, 'identities'>
-  readonly operations: Pick<MembershipOperations, 'remove'>
-  readonly onFatal: (error: unknown) => void
-}
+export const DISPLACED_AFTER_MS = 10_000
 
 /** The times are monotonic milliseconds. */
-interface Watched {
-  readonly member: Member
-  /** The boot id of its connected process at the last check. */
+interface Watched extends Member {
+  /** The boot id of its connected process at the last poll. */
   readonly bootId: number | undefined
   readonly seenMs: number
   readonly keepsUpSinceMs: number | undefined
 }
 
 export class JoinedLearners {
-  readonly #options: JoinedLearnersOptions
+  readonly #parts: MemberParts
   #watched: readonly Watched[] = []
-  /** The term and the commit index at the last check. */
+  /** The term and the commit index at the last poll. */
   #term = 0
   #commitIndex: LogIndex = 0
-  #isRemoving = false
 
-  constructor(options: JoinedLearnersOptions) {
-    this.#options = options
+  constructor(parts: MemberParts) {
+    this.#parts = parts
   }
 
-  /** Call about once a second. A learner keeps up if it has all that was committed at the check before. */
-  check(): void {
-    const { clock, driver, mesh, onFatal, vanishedAfterMs = VANISHED_AFTER_MS } = this.#options
-    const { commitIndex, established, membership, peers, term } = driver.status()
+  /** A learner keeps up if it has all that was committed at the poll before. */
+  observe(): void {
+    const { clock, mesh, replica } = this.#parts
+    const { commitIndex, established, membership, peers, term } = replica.driver.status()
     const nowMs = clock.now()
     const before = term === this.#term ? this.#watched : []
     const learners = established ? membership!.learners.filter(({ joinsAs }) => joinsAs !== undefined) : []
     this.#watched = learners.map((member) => {
-      const last = before.find((each) => isSameMember(each.member, member))
+      const last = before.find((each) => isSameMember(each, member))
       const bootId = mesh.identities(member.id).find(({ incarnation }) => incarnation === member.incarnation)?.bootId
       const peer = peers.find((each) => isSameMember(each, member))
       const keepsUp = peer?.isReplicating && peer.matchIndex >= this.#commitIndex && bootId === last?.bootId
-      return {
-        member,
-        bootId,
-        seenMs: bootId === undefined ? (last?.seenMs ?? nowMs) : nowMs,
-        keepsUpSinceMs: keepsUp ? (last?.keepsUpSinceMs ?? nowMs) : undefined,
-      }
+      const seenMs = bootId === undefined ? (last?.seenMs ?? nowMs) : nowMs
+      return { ...member, bootId, seenMs, keepsUpSinceMs: keepsUp ? (last?.keepsUpSinceMs ?? nowMs) : undefined }
     })
     this.#term = term
     this.#commitIndex = commitIndex
-    this.#promote(nowMs)
-    this.#removeOne(vanishedAfterMs).catch(onFatal)
   }
 
-  /** Removes a vanished learner early, if there is one, because the cluster is full and another node wants to join. */
-  makeRoom(): Promise<void> {
-    return this.#removeOne(DISPLACED_AFTER_MS)
+  due(): DueChange[] {
+    return [...this.#promotions(), ...this.removals(this.#parts.vanishedAfterMs ?? VANISHED_AFTER_MS)]
   }
 
-  #promote(nowMs: number): void {
-    const { driver, logger } = this.#options
-    const due = this.#watched.find(
-      ({ member, keepsUpSinceMs = nowMs }) => member.joinsAs === 'voter' && nowMs - keepsUpSinceMs >= PROMOTE_AFTER_MS,
-    )
-    if (due === undefined || typeof driver.changeMembership({ type: 'promote', id: due.member.id }) === 'string') return
-    logger.info('promoting a learner that has kept up', { peer: due.member.id })
+  removals(afterMs: number): DueChange[] {
+    const { clock, config, replica } = this.#parts
+    const reason = replica.machine.version >= FOURTH_FORMAT_FROM_VERSION && ({ reason: 'vanished' } as const)
+    return this.#learners(({ seenMs }) => clock.now() - seenMs >= afterMs).map(({ id }) => ({
+      change: { type: 'remove', id, ...reason },
+      log: () => config.logger.warn('removed a learner that had joined by itself, and has vanished', { peer: id }),
+    }))
   }
 
-  async #removeOne(afterMs: number): Promise<void> {
-    const { clock, driver, logger, operations, timeoutMs } = this.#options
-    const isGone = ({ seenMs }: Watched) => clock.now() - seenMs >= afterMs
-    const member = this.#watched.find(isGone)?.member
-    if (member === undefined || this.#isRemoving) return
-    const requireGone = () => {
-      const isVoter = driver.status().membership?.voters.some(({ id }) => id === member.id)
-      if (!isVoter && this.#watched.some((each) => isSameMember(each.member, member) && isGone(each))) return
-      throw new MeshError('Precondition', `'${member.id}' is back`)
-    }
-    this.#isRemoving = true
-    try {
-      await operations.remove(member.id, timeoutMs, requireGone)
-      logger.warn('removed a learner that had joined by itself, and has vanished', { peer: member.id })
-    } catch (error) {
-      if (!(error instanceof MeshError)) throw error
-      logger.debug('the removal of a vanished learner is postponed', { peer: member.id, why: error.message })
-    } finally {
-      this.#isRemoving = false
-    }
+  /** Two voters stop when either fails. So a single voter gets two more at once, unless one has asked for `voter`. */
+  #promotions(): DueChange[] {
+    const { clock, config, replica } = this.#parts
+    const nowMs = clock.now()
+    const steady = this.#learners(({ keepsUpSinceMs = nowMs }) => nowMs - keepsUpSinceMs >= PROMOTE_AFTER_MS)
+    const asking = (role: Member['joinsAs']) => steady.filter(({ joinsAs }) => joinsAs === role).map(({ id }) => id)
+    const lacking = VOTERS_NEEDED - replica.driver.status().membership!.voters.length
+    const candidates = [...asking('voter'), ...asking('voterIfNeeded')]
+    const ids = lacking > 0 && candidates.length >= lacking ? candidates.slice(0, lacking) : asking('voter').slice(0, 1)
+    const [id, together] = ids
+    if (id === undefined) return []
+    const log = () => config.logger.info('promoting a learner that has kept up', { peer: ids.join(' ') })
+    return [{ change: { type: 'promote', id, ...(together !== undefined && { together }) }, log }]
+  }
+
+  /** The learners as the newest membership has them, without those that replace a voter (member-replacer.ts). */
+  #learners(holds: (watched: Watched) => boolean): Member[] {
+    const { learners, voters } = this.#parts.replica.driver.status().membership!
+    const chosen = this.#watched.filter(holds)
+    return learners.filter((learner) => isAmong(chosen, learner) && !voters.some(({ id }) => id === learner.id))
   }
 }

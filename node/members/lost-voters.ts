@@ -1,11 +1,8 @@
 /** Detects that no leader can be elected because too many voters have restarted without their data. */
 import type { Member, Membership } from '../../raft/index.ts'
+import type { PeerIdentity } from '../peers/handshake.ts'
 
-/** The data directory of a node. `clusterId` is undefined until the directory belongs to a cluster. */
-export interface PeerDirectory {
-  readonly incarnation: string
-  readonly clusterId: string | undefined
-}
+export type PeerDirectory = Pick<PeerIdentity, 'incarnation' | 'clusterId'>
 
 /**
  * Returns a message for operators if so many voters have come back without their data that no leader can be elected;

@@ -9,21 +9,13 @@
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
 
-import {
-  allMembers,
-  type ChangeRejection,
-  type Clock,
-  type Membership,
-  type MembershipChange,
-  type RaftStatus,
-} from '../../raft/index.ts'
+import { type Clock, type Membership, memberIds, type RaftDriver } from '../../raft/index.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
-import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
 import type { VersionRegister } from '../replica/ports.ts'
+import type { DueChange } from './member-parts.ts'
 
-const POLL_MS = 1_000
 /** How long all members must have supported a newer machine version before the leader upgrades to it, milliseconds. */
 export const RAISE_AFTER_MS = 60 * 60_000
 
@@ -31,10 +23,7 @@ export interface MachineUpgradeStatus {
   readonly version: number
   /** The newest machine version that this node's release supports. */
   readonly known: number
-  /**
-   * One reason for each member that blocks the upgrade to the newest machine version of this release. Empty if none
-   * does.
-   */
+  /** One reason for each member that blocks the upgrade to the newest machine version of this release. */
   readonly waitsFor: readonly string[]
 }
 
@@ -50,17 +39,10 @@ export interface MachineUpgradeOptions {
   readonly allowed: number
   readonly inForce: () => number
   readonly membership: () => Membership | undefined
-  readonly driver: {
-    status(): Pick<RaftStatus, 'role' | 'established'>
-    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
-    transferLeadership(to: string): boolean
-  }
+  readonly driver: Pick<RaftDriver, 'status' | 'transferLeadership'>
   /** The members that are running, but are refused because they are too old or held back too far. */
   readonly outdated: () => readonly string[]
-  /**
-   * Returns the identities, including machine versions, that the node `id` sent in the handshakes of its open
-   * connections.
-   */
+  /** The identities that the node `id` sent in the handshakes of its open connections. */
   readonly identities: (id: string) => readonly PeerIdentity[]
 }
 
@@ -68,19 +50,9 @@ export class MachineUpgrade implements VersionRegister {
   readonly #options: MachineUpgradeOptions
   /** Since when no member has blocked the upgrade, as observed by this leader. */
   #readySinceMs: number | undefined
-  #end: (() => void) | undefined
 
   constructor(options: MachineUpgradeOptions) {
     this.#options = options
-  }
-
-  start(): void {
-    this.#end = every(this.#options.clock, POLL_MS, () => this.#poll())
-  }
-
-  stop(): void {
-    this.#end?.()
-    this.#end = undefined
   }
 
   status(): MachineUpgradeStatus {
@@ -99,61 +71,50 @@ export class MachineUpgrade implements VersionRegister {
     return this.#allowedByAll(ids) ?? 'unknown'
   }
 
-  /** Raft rejects the change unless this node leads, and while another change is pending. So the caller repeats it. */
-  raiseToMinimum(): void {
-    const { driver, identities, inForce, known, outdated } = this.#options
-    if (this.#end === undefined || inForce() >= MACHINE_VERSION_MIN) return
-    const members = [...this.#members()]
-    if (!outdated().some((id) => members.includes(id))) return this.#raise(MACHINE_VERSION_MIN)
+  observe(): void {
+    const { clock, driver, identities, inForce, known } = this.#options
+    const { established } = driver.status()
+    const isReady = established && (this.#allowedByAll(this.#members()) ?? 0) > inForce()
+    this.#readySinceMs = isReady ? (this.#readySinceMs ?? clock.now()) : undefined
+    if (!established || inForce() >= MACHINE_VERSION_MIN || !this.#hasOutdatedMember()) return
     // A node of the previous release can still serve under the older rules.
-    const other = members.find((id) => identities(id).some(({ machine }) => machine.known < known))
+    const other = this.#members().find((id) => identities(id).some(({ machine }) => machine.known < known))
     if (other !== undefined) driver.transferLeadership(other)
+  }
+
+  due(): DueChange[] {
+    const { clock, inForce, logger, raiseAfterMs = RAISE_AFTER_MS } = this.#options
+    const hasWaited = this.#readySinceMs !== undefined && clock.now() - this.#readySinceMs >= raiseAfterMs
+    const least = this.#hasOutdatedMember() ? 0 : MACHINE_VERSION_MIN
+    const machineVersion = (hasWaited ? this.#allowedByAll(this.#members()) : undefined) ?? least
+    const log = () => logger.info('upgrading the machine version', { machineVersion })
+    return machineVersion > inForce() ? [{ change: { type: 'raise', machineVersion }, log }] : []
+  }
+
+  #hasOutdatedMember(): boolean {
+    return this.#options.outdated().some((id) => this.#members().includes(id))
   }
 
   /** The newest version that all of these members allow; undefined while one of them is unreachable. */
   #allowedByAll(ids: Iterable<string>): number | undefined {
-    let least = this.#options.allowed
-    for (const id of ids) {
-      const allowed = this.#allowedBy(id)
-      if (allowed === undefined) return undefined
-      least = Math.min(least, allowed)
-    }
-    return least
-  }
-
-  #poll(): void {
-    const { clock, driver, inForce, raiseAfterMs = RAISE_AFTER_MS } = this.#options
-    const { role, established } = driver.status()
-    const target = this.#allowedByAll(this.#members())
-    if (role !== 'leader' || !established || target === undefined || target <= inForce()) {
-      this.#readySinceMs = undefined
-      return
-    }
-    this.#readySinceMs ??= clock.now()
-    if (clock.now() - this.#readySinceMs >= raiseAfterMs) this.#raise(target)
-  }
-
-  #raise(machineVersion: number): void {
-    const { driver, logger } = this.#options
-    const done = driver.changeMembership({ type: 'raise', machineVersion })
-    if (typeof done !== 'string') logger.info('upgrading the machine version', { machineVersion })
+    const versions = [...ids].map((id) => this.#allowedBy(id))
+    return versions.every((each) => each !== undefined) ? Math.min(this.#options.allowed, ...versions) : undefined
   }
 
   #waitsFor(): string[] {
     const { known } = this.#options
-    const reasons: string[] = []
-    for (const id of this.#members()) {
+    return this.#members().flatMap((id) => {
       const theirs = this.#allowedBy(id)
-      if (theirs === undefined) reasons.push(`${id} cannot be reached`)
-      else if (theirs < known)
-        reasons.push(`${id} supports up to machine version ${theirs} only: its release is older, or held back`)
-    }
-    return reasons
+      if (theirs === undefined) return `${id} cannot be reached`
+      return theirs < known
+        ? `${id} supports up to machine version ${theirs} only: its release is older, or held back`
+        : []
+    })
   }
 
-  /** Returns a set, since the membership lists an id twice while a new data directory replaces the old one. */
-  #members(): ReadonlySet<string> {
-    return new Set(allMembers(this.#options.membership()).map(({ id }) => id))
+  /** Includes a member whose addition is not applied yet. */
+  #members(): string[] {
+    return memberIds(this.#options.membership(), this.#options.driver.status().membership)
   }
 
   #allowedBy(id: string): number | undefined {

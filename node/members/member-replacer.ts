@@ -12,54 +12,26 @@
  * leader that failed before it committed the addition.
  *
  * A node whose id is not in the membership is never added for connecting, however often it does (trap 18): it must ask
- * to join (member-requests.ts), or an operator adds it. The replacer starts one change at a time, and retries changes
- * that Raft rejects. On every node it also logs the members that have no address.
+ * to join (member-requests.ts), or an operator adds it.
  */
-import {
-  allMembers,
-  type ChangeRejection,
-  type Clock,
-  type LogIndex,
-  type Member,
-  type Membership,
-  type MembershipChange,
-  type RaftStatus,
-} from '../../raft/index.ts'
+import { allMembers, isAmong, type Member, type Membership, memberIds, type RaftDriver } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Listing } from '../peers/duplicate-id.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
+import type { Mesh } from '../peers/mesh.ts'
 import type { MemberRegister } from '../peers/ports.ts'
 import type { Replacement } from '../peers/replaced-codec.ts'
-
-const POLL_MS = 500
-
-/**
- * The leader replaces a member's data directory only after it has seen the same new directory at this many consecutive
- * polls. So two processes that compete for one node id do not cause a replacement.
- */
-const POLLS_MIN = 3
+import type { Replica } from '../replica/replica.ts'
+import type { DueChange } from './member-parts.ts'
 
 export interface MemberReplacerOptions {
-  readonly clock: Clock
   readonly logger: Logger
   readonly own: string
-  readonly urlOf: (id: string) => string | undefined
-  readonly driver: {
-    status(): Pick<RaftStatus, 'role' | 'established' | 'membership'>
-    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
-  }
+  readonly driver: Pick<RaftDriver, 'status'>
   /** The newest membership that is applied here, and the index of its entry. */
-  readonly applied: { readonly membership: Membership | undefined; readonly membershipIndex: LogIndex }
-  readonly mesh: {
-    /**
-     * Returns the identities that the node `id` sent in the handshakes of its open connections. The connection that
-     * this node dialed comes first, since it is known to lead to the member's address.
-     */
-    identities(id: string): readonly PeerIdentity[]
-    sendReplaced(to: Member, notice: Replacement): void
-  }
+  readonly applied: Pick<Replica, 'membership' | 'membershipIndex'>
+  readonly mesh: Pick<Mesh, 'identities' | 'sendReplaced'>
   /** Called when another data directory has replaced this one, so this node must stop. */
   readonly onFatal: (error: Error) => void
 }
@@ -73,37 +45,22 @@ export function successorOf({ node, incarnation, joined }: PeerIdentity, members
   return joined && !listed.some((member) => member.incarnation === incarnation) ? listed.at(-1) : undefined
 }
 
-/** Members for which this node has no address. The other nodes know them, but this one cannot dial them. */
-export function unaddressed(membership: Membership | undefined, urlOf: (id: string) => string | undefined): string[] {
-  const ids = new Set(allMembers(membership).flatMap(({ id, url }) => (url === undefined ? id : [])))
-  return [...ids].filter((id) => urlOf(id) === undefined)
-}
-
 export class MemberReplacer implements MemberRegister {
   readonly #options: MemberReplacerOptions
   /**
-   * The connected nodes whose data directory is not in the membership, by node id. `polls` counts the consecutive polls
-   * at which that directory was seen.
+   * The new directories at the last poll, and those of them that were there at the poll before. Only these are added, so that
+   * two processes which compete for one node id cause no replacement.
    */
-  readonly #seen = new Map<string, { readonly incarnation: string; polls: number }>()
+  #seen: readonly Member[] = []
+  #steady: readonly Member[] = []
   /**
    * By node id: the boot id of the last process that was logged for running on a replaced data directory. So each start
    * of such a node is logged only once.
    */
   readonly #loggedBoots = new Map<string, number>()
-  #unaddressed: readonly string[] = []
-  #end: (() => void) | undefined
 
   constructor(options: MemberReplacerOptions) {
     this.#options = options
-  }
-
-  start(): void {
-    this.#end = every(this.#options.clock, POLL_MS, () => this.#poll())
-  }
-
-  stop(): void {
-    this.#end?.()
   }
 
   listing({ node, incarnation }: PeerIdentity): Listing {
@@ -120,75 +77,45 @@ export class MemberReplacer implements MemberRegister {
     onFatal(new MeshError('Precondition', `${what}; remove or empty this one to rejoin the cluster`))
   }
 
-  #poll(): void {
-    const { driver, logger } = this.#options
-    const { role, established, membership } = driver.status()
-    this.#logUnaddressed(membership)
-    if (role !== 'leader' || !established || membership === undefined) return this.#seen.clear()
-    const listed = allMembers(membership)
-    this.#notifyReplaced()
-    const change = this.#addition(listed) ?? this.#replacement(membership.voters, membership.learners)
-    if (change === undefined) return
-    const done = driver.changeMembership(change)
-    if (typeof done === 'string') logger.debug('membership change postponed', { change: change.type, why: done })
-    else logger.info('replacing a member that has a new data directory', { change: change.type, index: done.index })
-  }
-
-  /**
-   * Returns the change that adds a learner for a member that has come back with a new, empty data directory, if there
-   * is such a member.
-   */
-  #addition(listed: readonly Member[]): MembershipChange | undefined {
-    for (const id of new Set(listed.map((member) => member.id))) {
-      const peer = this.#peer(id)
-      const isListed = listed.some((each) => each.id === id && each.incarnation === peer?.incarnation)
-      if (peer === undefined || peer.joined || isListed || !this.#isConnectedBothWays(peer)) {
-        this.#seen.delete(id)
-        continue
-      }
-      const { incarnation } = peer
-      const seen = this.#seen.get(id)
-      if (seen?.incarnation !== incarnation) this.#seen.set(id, { incarnation, polls: 1 })
-      else if (++seen.polls >= POLLS_MIN) return { type: 'addLearner', member: { id, incarnation } }
+  observe(): void {
+    const { applied, driver, mesh } = this.#options
+    const { established } = driver.status()
+    const seen = established ? this.#newDirectories() : []
+    this.#steady = seen.filter((member) => isAmong(this.#seen, member))
+    this.#seen = seen
+    if (!established) return
+    // A node whose directory was replaced must stop. The notice may be lost, so each poll sends it.
+    for (const peer of memberIds(applied.membership).flatMap((id) => mesh.identities(id))) {
+      const notice = this.replacementNotice(peer)
+      if (notice !== undefined) mesh.sendReplaced({ id: peer.node, incarnation: peer.incarnation }, notice)
     }
-    return undefined
   }
 
-  /**
-   * Returns the change that promotes a learner to replace the voter with the same id, if such a learner is connected.
-   * Other learners are promoted only by an operator.
-   */
-  #replacement(voters: readonly Member[], learners: readonly Member[]): MembershipChange | undefined {
-    for (const { id, incarnation } of learners) {
-      const replaces = voters.some((voter) => voter.id === id)
-      if (replaces && this.#peer(id)?.incarnation === incarnation) return { type: 'promote', id }
-    }
-    return undefined
+  /** The promotion of each connected learner that has a voter's id, and the addition of each new directory. */
+  due(): DueChange[] {
+    const { driver, logger, mesh } = this.#options
+    const { learners, voters } = driver.status().membership!
+    const replaces = ({ id, incarnation }: Member) =>
+      voters.some((voter) => voter.id === id) && mesh.identities(id)[0]?.incarnation === incarnation
+    const added = this.#newDirectories().filter((member) => isAmong(this.#steady, member))
+    return [
+      ...added.map((member) => ({ type: 'addLearner', member }) as const),
+      ...learners.filter(replaces).map(({ id }) => ({ type: 'promote', id }) as const),
+    ].map((change) => ({
+      change,
+      log: () => logger.info('replacing a member that has a new data directory', { change: change.type }),
+    }))
   }
 
-  #isConnectedBothWays({ node, incarnation }: PeerIdentity): boolean {
-    const connections = this.#options.mesh.identities(node)
-    return connections.length > 1 && connections.every((connection) => connection.incarnation === incarnation)
-  }
-
-  #peer(id: string): PeerIdentity | undefined {
-    const { mesh, own } = this.#options
-    return id === own ? undefined : mesh.identities(id)[0]
-  }
-
-  /**
-   * Tells each connected node whose data directory was replaced that it must stop. The notice is sent at every poll,
-   * because it may be lost.
-   */
-  #notifyReplaced(): void {
-    const { applied, mesh, own } = this.#options
-    for (const id of new Set(allMembers(applied.membership).map((member) => member.id))) {
-      if (id === own) continue
-      for (const peer of mesh.identities(id)) {
-        const notice = this.replacementNotice(peer)
-        if (notice !== undefined) mesh.sendReplaced({ id, incarnation: peer.incarnation }, notice)
-      }
-    }
+  /** The directories that were never members, and are connected both ways under the id of one. */
+  #newDirectories(): Member[] {
+    const { membership } = this.#options.driver.status()
+    return memberIds(membership).flatMap((id) => {
+      const [dialed, accepted] = this.#options.mesh.identities(id)
+      if (dialed === undefined || dialed.joined || dialed.incarnation !== accepted?.incarnation) return []
+      const member = { id, incarnation: dialed.incarnation }
+      return isAmong(allMembers(membership), member) ? [] : [member]
+    })
   }
 
   /**
@@ -211,13 +138,5 @@ export class MemberReplacer implements MemberRegister {
       logger.warn('rejected a member whose data directory was replaced', fields)
     }
     return { index, by: successor.incarnation }
-  }
-
-  #logUnaddressed(membership: Membership | undefined): void {
-    const { logger, urlOf } = this.#options
-    const ids = unaddressed(membership, urlOf)
-    const news = ids.filter((id) => !this.#unaddressed.includes(id))
-    this.#unaddressed = ids
-    if (news.length > 0) logger.warn('this node knows no address of some members', { members: news })
   }
 }

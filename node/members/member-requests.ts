@@ -6,30 +6,30 @@
  * to change the membership, since another change may have come first. A caller repeats its call, so each answer is also
  * right for a call that has already taken effect.
  */
-import { allMembers, isAmong, isSameMember, type Member, type MembershipChange } from '../../raft/index.ts'
+import {
+  allMembers,
+  isAmong,
+  isSameMember,
+  type Member,
+  type MembershipChange,
+  vanishedMembers,
+} from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { MEMBERS_MAX } from '../config/cluster-size.ts'
-import type { Logger } from '../logging/logger.ts'
+import { connectionTimersOf } from '../config/peer-timeout.ts'
 import { isSameProcess } from '../peers/duplicate-id.ts'
 import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
 import type { CallAnswer } from '../peers/member-calls.ts'
-import type { Mesh } from '../peers/mesh.ts'
-import type { Replica } from '../replica/replica.ts'
-import type { AddressBook } from './address-book.ts'
-import type { JoinedLearners } from './joined-learners.ts'
+import type { MemberParts } from './member-parts.ts'
 import type { MembershipOperations } from './membership-operations.ts'
 import { spareVoters } from './spare-voters.ts'
 
-export interface MemberRequestsOptions {
-  readonly own: string
-  readonly logger: Logger
-  /** How long a call waits for its change of the membership, milliseconds. */
-  readonly timeoutMs: number
-  readonly replica: Pick<Replica, 'barrier' | 'driver' | 'hasOlderRules' | 'membership' | 'role'>
-  readonly mesh: Pick<Mesh, 'call' | 'identities'>
-  readonly addresses: AddressBook
-  readonly operations: Pick<MembershipOperations, 'commit' | 'remove' | 'requireRoom'>
-  readonly learners: Pick<JoinedLearners, 'makeRoom'>
+type Request = Exclude<MemberCall, 'identify' | 'leave'>
+
+export interface MemberRequestsOptions extends MemberParts {
+  readonly operations: MembershipOperations
+  /** Removes a vanished learner early, if there is one. */
+  readonly makeRoom: () => Promise<void>
 }
 
 export class MemberRequests {
@@ -63,48 +63,49 @@ export class MemberRequests {
     }
   }
 
-  async #admit(caller: PeerIdentity, call: MemberCall): Promise<void> {
-    const { learners, logger, operations, own, replica, timeoutMs } = this.#options
+  #commit(change: MembershipChange, check: () => void): Promise<void> {
+    const { clock, config, operations } = this.#options
+    return operations.change(change, clock.now() + connectionTimersOf(config).handshakeTimeoutMs, { check })
+  }
+
+  async #admit(caller: PeerIdentity, call: Request): Promise<void> {
+    const { config, makeRoom, operations, replica } = this.#options
     const change = this.#changeFor(caller, call)
     if (change === undefined) return
-    if (caller.node !== own) await this.#reach(caller)
+    if (caller.node !== config.id) await this.#reach(caller)
     const isNew = change.type === 'addLearner'
-    if (isNew && allMembers(replica.membership).length >= MEMBERS_MAX) await learners.makeRoom()
-    await operations.commit(change, timeoutMs, () => {
+    if (isNew && allMembers(replica.membership).length >= MEMBERS_MAX) await makeRoom()
+    await this.#commit(change, () => {
       if (this.#changeFor(caller, call)?.type !== change.type)
         throw new MeshError('Timeout', 'the members have changed')
       if (isNew) operations.requireRoom(caller.node)
     })
-    logger.info(isNew ? 'a node has joined as a learner' : "stored a member's address", {
+    config.logger.info(isNew ? 'a node has joined as a learner' : "stored a member's address", {
       peer: caller.node,
       url: caller.url,
     })
   }
 
   /** Returns undefined if the membership is as the caller wants it. Throws MeshError if the caller is refused. */
-  #changeFor(caller: PeerIdentity, call: MemberCall): MembershipChange | undefined {
-    const { addresses, mesh, own, replica } = this.#options
+  #changeFor(caller: PeerIdentity, call: Request): MembershipChange | undefined {
+    const { addresses, config, mesh, operations, replica } = this.#options
     const { membership, role } = replica.driver.status()
     if (role !== 'leader') throw new MeshError('NoQuorum', 'this node is no longer the leader')
     const { node: id, incarnation } = caller
     const url = caller.url!
     const member = { id, incarnation, url }
     const add = `'meshmq cluster add ${id} ${url}'`
-    const joinsAs = call === 'voter' || call === 'learner' ? call : undefined
+    const hasVanished = isAmong(vanishedMembers(membership), member)
+    const joinsAs = call !== 'address' ? call : hasVanished ? 'learner' : undefined
     const namesakes = allMembers(membership).filter((each) => each.id === id)
     const listed = namesakes.find((each) => isSameMember(each, member))
-    if (listed === undefined && (caller.joined || isAmong(membership?.removed ?? [], member))) {
+    if (listed === undefined && !hasVanished && (caller.joined || isAmong(membership?.removed ?? [], member))) {
       throw new MeshError(
         'Forbidden',
         `the data directory of '${id}' was removed from the cluster: empty it and use the option join, or run ${add}`,
       )
     }
-    if (replica.hasOlderRules) {
-      throw new MeshError(
-        'Precondition',
-        'the cluster has not reached the machine version of the previous release: try again',
-      )
-    }
+    operations.requireCurrentRules()
     if (listed === undefined && namesakes.length > 0) throw this.#otherDirectory(caller)
     const isAtKnownAddress = namesakes.length > 0 && addresses.toDial(url) === addresses.urlOf(id)
     // A learner that an operator has added stays the operator's to promote and to remove.
@@ -123,11 +124,9 @@ export class MemberRequests {
     }
     if (joinsAs === undefined)
       throw new MeshError('NotFound', `'${id}' is not a member: start it with the option join, or run ${add}`)
-    if (addresses.toShare(own) === undefined) {
-      throw new MeshError(
-        'Precondition',
-        `the leader ${own} has no address that others can dial: set its option advertise`,
-      )
+    if (addresses.toShare(config.id) === undefined) {
+      const advice = 'set its option advertise'
+      throw new MeshError('Precondition', `the leader ${config.id} has no address that others can dial: ${advice}`)
     }
     return { type: 'addLearner', member: { ...member, joinsAs } }
   }
@@ -143,29 +142,30 @@ export class MemberRequests {
   }
 
   async #reach(caller: PeerIdentity): Promise<void> {
-    const { addresses, mesh, own } = this.#options
+    const { addresses, config, mesh } = this.#options
     const found = await mesh.call(addresses.toDial(caller.url!), 'identify')
     if (typeof found !== 'string' && isSameProcess(found.peer, caller)) return
     const why = typeof found === 'string' ? found : `another process answers there, as '${found.peer.node}'`
-    const what = `the leader ${own} cannot reach '${caller.node}' at the address that it advertises, ${caller.url}`
+    const what = `the leader ${config.id} cannot reach '${caller.node}' at the address that it advertises, ${caller.url}`
     throw new MeshError('Connection', `${what}: ${why}`)
   }
 
   async #leave(caller: PeerIdentity): Promise<void> {
     const { node: id, incarnation, url } = caller
-    const { addresses, logger, operations, replica, timeoutMs } = this.#options
+    const { addresses, config, replica } = this.#options
     const member = { id, incarnation }
-    const members = allMembers(replica.membership)
-    if (!isAmong(members, member)) {
-      const isFormer = caller.joined || isAmong(replica.membership?.removed ?? [], member)
-      if (isFormer || !members.some((each) => each.id === id)) return
+    const { membership } = replica
+    const namesakes = allMembers(membership).filter((each) => each.id === id)
+    // The removal of a learner that had vanished becomes final, unless another directory has its id by now.
+    if (!isAmong(namesakes.length > 0 ? namesakes : vanishedMembers(membership), member)) {
+      if (caller.joined || isAmong(membership?.removed ?? [], member) || namesakes.length === 0) return
       throw this.#otherDirectory(caller)
     }
     if (!addresses.trusts(url!) && addresses.toDial(url!) !== addresses.urlOf(id)) {
       throw new MeshError('Precondition', `'${id}' does not call from its address: run 'meshmq cluster remove ${id}'`)
     }
-    await operations.remove(id, timeoutMs, () => this.#requireQuorumWithout(member))
-    logger.info('a member has left', { peer: id })
+    await this.#commit({ type: 'remove', id }, () => this.#requireQuorumWithout(member))
+    config.logger.info('a member has left', { peer: id })
   }
 
   /**
@@ -173,12 +173,12 @@ export class MemberRequests {
    * could fail afterwards. Raft itself demands no more than a majority.
    */
   #requireQuorumWithout(member: Member): void {
-    const { own, replica } = this.#options
+    const { config, replica } = this.#options
     const { membership, peers } = replica.driver.status()
     const voters = membership?.voters ?? []
     const remaining = voters.filter(({ id }) => id !== member.id)
     const isUp = (voter: Member) =>
-      voter.id === own || peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating)
+      voter.id === config.id || peers.some((peer) => isSameMember(peer, voter) && peer.isReplicating)
     const missing = remaining.filter((voter) => !isUp(voter)).map(({ id }) => id)
     if (remaining.length === voters.length || missing.length === 0 || spareVoters(remaining, isUp) > 0) return
     const advice = `start or remove ${missing.join(', ')} first`

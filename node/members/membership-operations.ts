@@ -1,6 +1,7 @@
 /**
- * Runs operators' membership commands: add a learner, promote it, remove a member, transfer leadership. Only the leader
- * runs them, and it waits until the change is committed. Any other node responds with the leader's id.
+ * Makes every change of the membership (`change`), and runs operators' commands: add a learner, promote it, remove a member,
+ * transfer leadership. Only the leader runs them, and it waits until the change is committed. Any other node responds with
+ * the leader's id.
  *
  * Some rejections are temporary: another change is in progress, or the learner has not caught up. The leader retries
  * until the deadline.
@@ -17,16 +18,20 @@ import {
   isSameMember,
   type Membership,
   type MembershipChange,
+  memberIds,
   type PeerStatus,
-  type RaftStatus,
+  type RaftDriver,
+  vanishedMembers,
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { stoppedError } from '../base/stopped.ts'
 import { MEMBERS_MAX } from '../config/cluster-size.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 import type { CallResult } from '../peers/member-calls.ts'
 import type { AddressBook } from './address-book.ts'
 import type { MachineUpgrade } from './machine-upgrade.ts'
+import type { DueChange } from './member-parts.ts'
 import { successorOf } from './member-replacer.ts'
 import type { MembershipOperation, OperationAnswer } from './operation.ts'
 
@@ -36,6 +41,13 @@ const POLL_MS = 20
 const DIAL_MS = 250
 
 type Addition = Extract<MembershipOperation, { what: 'add' }>
+
+interface ChangeOptions extends Pick<DueChange, 'log'> {
+  /** Called before each attempt. Throws if the change must not begin, or no longer. */
+  readonly check?: () => void
+  /** Whether a member is removed even while another one is missing pages. */
+  readonly acceptLoss?: boolean | undefined
+}
 
 /** Nothing on an emptied disk shows that the cluster has grown, and a sole founder asks nobody before it bootstraps. */
 export function soleFounderProblem(id: string): string {
@@ -55,11 +67,7 @@ export interface MembershipOperationsOptions {
   readonly identify: (url: string) => Promise<CallResult | string>
   /** Whether the state machine can record the start of a node with this id. */
   readonly hasRoomForId: (id: string) => boolean
-  readonly driver: {
-    status(): Pick<RaftStatus, 'role' | 'term' | 'leader' | 'peers' | 'membership'>
-    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
-    transferLeadership(to?: string): boolean
-  }
+  readonly driver: Pick<RaftDriver, 'status' | 'changeMembership' | 'transferLeadership'>
   /** The newest membership that is applied here. */
   readonly applied: () => Membership | undefined
   /** Returns the identity that the node `id` sent in its handshake, or undefined if no connection to it is open. */
@@ -71,6 +79,7 @@ export interface MembershipOperationsOptions {
 
 export class MembershipOperations {
   readonly #options: MembershipOperationsOptions
+  #isStopped = false
 
   constructor(options: MembershipOperationsOptions) {
     this.#options = options
@@ -91,8 +100,9 @@ export class MembershipOperations {
         break
       case 'promote':
       case 'remove':
-        if (operation.what === 'remove' && !operation.acceptLoss) await this.#requirePagesWithout(operation.id)
-        await this.#change({ type: operation.what, id: operation.id }, deadlineMs)
+        await this.change({ type: operation.what, id: operation.id }, deadlineMs, {
+          acceptLoss: operation.what === 'remove' && operation.acceptLoss,
+        })
         break
       case 'upgrade':
         await this.#upgrade(deadlineMs)
@@ -103,24 +113,25 @@ export class MembershipOperations {
     return this.#answer()
   }
 
-  /** Commits a change that no operator has asked for. `check` throws if it must not begin, or no longer. */
-  commit(change: MembershipChange, timeoutMs: number, check: () => void): Promise<void> {
-    return this.#change(change, this.#options.clock.now() + timeoutMs, check)
+  /** Ends the waits of the changes in progress. */
+  stop(): void {
+    this.#isStopped = true
   }
 
-  /** Likewise for a removal, which never accepts the loss of pages. */
-  async remove(id: string, timeoutMs: number, check: () => void): Promise<void> {
-    await this.#requirePagesWithout(id)
-    await this.commit({ type: 'remove', id }, timeoutMs, check)
+  /** Throws while the log has older rules than the previous release's. No member is added and no address is stored then. */
+  requireCurrentRules(): void {
+    if ((this.#options.applied()?.machineVersion ?? 0) >= MACHINE_VERSION_MIN) return
+    const why = 'the cluster has not reached the machine version of the previous release'
+    throw new MeshError('Precondition', `${why}: try again`)
   }
 
   /** Throws unless a member has this id, or the cluster may take one more. */
   requireRoom(id: string): void {
     const { driver, hasRoomForId, isSoleFounder, own } = this.#options
-    const ids = new Set(allMembers(driver.status().membership).map((member) => member.id))
-    if (ids.has(id)) return
+    const ids = memberIds(driver.status().membership)
+    if (ids.includes(id)) return
     if (isSoleFounder) throw new MeshError('Precondition', soleFounderProblem(own))
-    if (ids.size >= MEMBERS_MAX) {
+    if (ids.length >= MEMBERS_MAX) {
       const advice = 'remove one, or connect as a client'
       throw new MeshError('Precondition', `the cluster has ${MEMBERS_MAX} members, which is the limit: ${advice}`)
     }
@@ -143,11 +154,7 @@ export class MembershipOperations {
     const { addresses, applied, own, peer } = this.#options
     // Catch an attempt to add the leader itself. The checks below would misleadingly report it as not connected.
     if (id === own) throw rejection('alreadyMember', 'addLearner', id)
-    if ((applied()?.machineVersion ?? 0) < MACHINE_VERSION_MIN)
-      throw new MeshError(
-        'Precondition',
-        'the cluster has not reached the machine version of the previous release: try again',
-      )
+    this.requireCurrentRules()
     const url = given ?? addresses.toShare(id)
     if (url === undefined) throw new MeshError('NotFound', `the leader ${own} has no address for '${id}': give its URL`)
     const found = given === undefined ? undefined : await this.#find(id, given, deadlineMs)
@@ -156,14 +163,14 @@ export class MembershipOperations {
     const listed = allMembers(applied()).find((each) => isSameMember(each, member))
     const isVoter = isAmong(applied()?.voters ?? [], member)
     if (found !== undefined && listed !== undefined) {
-      if (listed.url !== url) await this.#change({ type: 'update', members: [member] }, deadlineMs)
+      if (listed.url !== url) await this.change({ type: 'update', members: [member] }, deadlineMs)
       if (isVoter) return
       // An earlier call that timed out may have added the learner already, so that only the promotion is left.
     } else if (!promote || listed === undefined || isVoter) {
       // While the change waits for another one, the node may stop, or start again with an older release.
-      await this.#change({ type: 'addLearner', member }, deadlineMs, check)
+      await this.change({ type: 'addLearner', member }, deadlineMs, { check })
     }
-    if (promote) await this.#change({ type: 'promote', id }, deadlineMs)
+    if (promote) await this.change({ type: 'promote', id }, deadlineMs)
   }
 
   /** Dials `url` until the node `id` answers there, since it may still be starting. Throws at the deadline. */
@@ -191,10 +198,8 @@ export class MembershipOperations {
   #requireJoinable(id: string, directory: PeerIdentity | undefined): PeerIdentity {
     const { applied, own } = this.#options
     if (directory === undefined) {
-      throw new MeshError(
-        'Precondition',
-        `the leader ${own} has no link to '${id}': is it running, with the same secret?`,
-      )
+      const advice = 'is it running, with the same secret?'
+      throw new MeshError('Precondition', `the leader ${own} has no link to '${id}': ${advice}`)
     }
     this.requireRoom(id)
     const { version } = this.#options.upgrade.status()
@@ -219,8 +224,7 @@ export class MembershipOperations {
    */
   async #requirePagesWithout(id: string): Promise<void> {
     const { applied, incompleteOn } = this.#options
-    const { voters = [], learners = [] } = applied() ?? {}
-    const ids = new Set([...voters, ...learners].map((member) => member.id))
+    const ids = new Set(memberIds(applied()))
     if (!ids.delete(id)) return
     const counts = await Promise.all([...ids].map(incompleteOn))
     const missing = [...ids].flatMap((each, i) => (counts[i]! > 0 ? [`${counts[i]} on '${each}'`] : []))
@@ -232,30 +236,34 @@ export class MembershipOperations {
     )
   }
 
-  /**
-   * Proposes the membership change, retries temporary rejections until the deadline, and waits for the commit. `check`
-   * is called before each attempt, and throws if the change must not begin.
-   */
-  async #change(change: MembershipChange, deadlineMs: number, check: () => void = () => {}): Promise<void> {
+  /** Proposes the change, retries temporary rejections until the deadline, and waits for the commit. Rejects as `run` does. */
+  async change(change: MembershipChange, deadlineMs: number, options: ChangeOptions = {}): Promise<void> {
+    const { acceptLoss, check, log } = options
     const id = subjectOf(change)
+    if (change.type === 'remove' && !acceptLoss) await this.#requirePagesWithout(id)
     for (;;) {
       if (change.type === 'remove' || change.type === 'promote') await this.#hearFromPeers(change)
-      check()
+      check?.()
       const done = this.#options.driver.changeMembership(change)
-      if (typeof done !== 'string') return this.#committed(change, deadlineMs)
+      if (typeof done !== 'string') break
       if (done !== 'changePending' && done !== 'notCaughtUp') throw rejection(done, change.type, id)
       if (this.#options.clock.now() >= deadlineMs) throw new MeshError('Timeout', this.#waited(done, id), notApplied)
       await this.#pause()
     }
+    log?.()
+    await this.#committed(change, deadlineMs)
   }
 
   /**
    * Raft judges a new set of voters by the peers that are replicating, and counts a silent one among them for an election
    * timeout. So this waits until each of those in the new set has either responded again, or no longer counts.
    */
-  async #hearFromPeers({ type, id }: { readonly type: 'remove' | 'promote'; readonly id: string }): Promise<void> {
+  async #hearFromPeers(change: Extract<MembershipChange, { type: 'remove' | 'promote' }>): Promise<void> {
     const { driver } = this.#options
-    const willVote = (peer: PeerStatus) => (peer.id === id ? type === 'promote' : peer.role === 'voter')
+    const willVote = ({ id, role }: PeerStatus) =>
+      change.type === 'remove'
+        ? role === 'voter' && id !== change.id
+        : role === 'voter' || id === change.id || id === change.together
     const awaited = driver.status().peers.filter(willVote)
     const isUnsure = (peer: PeerStatus) =>
       peer.isReplicating && awaited.some((each) => isSameMember(each, peer) && each.activeTick === peer.activeTick)
@@ -294,7 +302,7 @@ export class MembershipOperations {
       if (waitsFor.length === 0) return
       throw new MeshError('Precondition', `the cluster stays at machine version ${version}: ${waitsFor.join('; ')}`)
     }
-    await this.#change({ type: 'raise', machineVersion: known }, deadlineMs, check)
+    await this.change({ type: 'raise', machineVersion: known }, deadlineMs, { check })
   }
 
   async #transfer(to: string | undefined, deadlineMs: number): Promise<void> {
@@ -313,8 +321,9 @@ export class MembershipOperations {
     }
   }
 
-  #pause(ms = POLL_MS): Promise<void> {
-    return new Promise((resolve) => void this.#options.clock.setTimer(ms, resolve))
+  async #pause(ms = POLL_MS): Promise<void> {
+    await new Promise<void>((resolve) => void this.#options.clock.setTimer(ms, resolve))
+    if (this.#isStopped) throw stoppedError({ outcome: 'unknown' })
   }
 }
 
@@ -328,9 +337,7 @@ function isDone(change: MembershipChange, applied: Membership | undefined): bool
   const { voters, learners } = applied
   switch (change.type) {
     case 'addLearner':
-      return learners.some(
-        ({ id, incarnation }) => id === change.member.id && incarnation === change.member.incarnation,
-      )
+      return isAmong(allMembers(applied), change.member)
     case 'update':
       return change.members.every((member) =>
         allMembers(applied).some((each) => isSameMember(each, member) && each.url === member.url),
@@ -338,7 +345,9 @@ function isDone(change: MembershipChange, applied: Membership | undefined): bool
     case 'promote':
       return voters.some(({ id }) => id === change.id) && !learners.some(({ id }) => id === change.id)
     case 'remove':
-      return ![...voters, ...learners].some(({ id }) => id === change.id)
+      return ![...voters, ...learners, ...(change.reason ? [] : vanishedMembers(applied))].some(
+        ({ id }) => id === change.id,
+      )
     case 'raise':
       return (applied.machineVersion ?? 0) >= change.machineVersion
   }

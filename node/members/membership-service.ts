@@ -1,33 +1,26 @@
 /**
- * Connects the parts that let members join, move and leave, and gives them their turn once a second. As the leader, it
- * also stores the addresses that a cluster lacks after its upgrade, or after a restore of an older backup.
+ * The one loop that looks after the membership. Once a second, the leader compares the members with what they should be,
+ * and begins the changes that are due. The parts only say what is due, and `MembershipOperations.change` makes the change.
  */
-import { allMembers, type Clock } from '../../raft/index.ts'
+import { allMembers } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
-import { foundersOf, type NodeConfig } from '../config/config.ts'
+import { foundersOf } from '../config/config.ts'
 import { connectionTimersOf } from '../config/peer-timeout.ts'
-import type { Mesh } from '../peers/mesh.ts'
-import type { Replica } from '../replica/replica.ts'
-import type { AddressBook } from './address-book.ts'
-import { JoinedLearners } from './joined-learners.ts'
+import { DISPLACED_AFTER_MS, JoinedLearners } from './joined-learners.ts'
+import type { MachineUpgrade } from './machine-upgrade.ts'
+import type { DueChange, MemberParts } from './member-parts.ts'
+import type { MemberReplacer } from './member-replacer.ts'
 import { MemberRequests } from './member-requests.ts'
 import { type MembershipOperations, soleFounderProblem } from './membership-operations.ts'
 import { OwnMembership } from './own-membership.ts'
 
 const POLL_MS = 1_000
 
-export interface MembershipServiceOptions {
-  readonly clock: Clock
-  readonly config: NodeConfig
-  readonly vanishedAfterMs?: number | undefined
-  readonly replica: Replica
-  readonly isHeapFull: () => boolean
-  readonly mesh: Mesh
-  readonly addresses: AddressBook
+export interface MembershipServiceOptions extends MemberParts {
   readonly operations: MembershipOperations
-  readonly onRemoved: () => void
-  readonly onFatal: (error: unknown) => void
+  readonly replacer: MemberReplacer
+  readonly upgrade: MachineUpgrade
 }
 
 export class MembershipService {
@@ -35,50 +28,82 @@ export class MembershipService {
   readonly own: OwnMembership
   readonly #learners: JoinedLearners
   readonly #options: MembershipServiceOptions
+  /** The changes in progress, as JSON. */
+  readonly #begun = new Set<string>()
   #end: (() => void) | undefined
 
   constructor(options: MembershipServiceOptions) {
-    const { config, mesh, replica } = options
-    const shared = { ...options, logger: config.logger, timeoutMs: connectionTimersOf(config).handshakeTimeoutMs }
+    const makeRoom = () => this.#begin(() => this.#learners.removals(DISPLACED_AFTER_MS).slice(0, 1))
     this.#options = options
-    this.#learners = new JoinedLearners({ ...shared, driver: replica.driver })
-    this.memberRequests = new MemberRequests({ ...shared, own: config.id, learners: this.#learners })
-    this.own = new OwnMembership({
-      ...options,
-      self: () => mesh.self,
-      answer: (caller, call) => this.memberRequests.answer(caller, call),
-    })
+    this.#learners = new JoinedLearners(options)
+    this.memberRequests = new MemberRequests({ ...options, makeRoom })
+    this.own = new OwnMembership(options, this.memberRequests)
   }
 
   start(): void {
+    const { addresses, clock, config, replacer, upgrade } = this.#options
     this.own.check()
-    this.#end = every(this.#options.clock, POLL_MS, () => {
-      this.#options.addresses.update()
-      this.#storeAddresses()
-      this.#learners.check()
+    this.#end = every(clock, POLL_MS, () => {
+      addresses.update()
+      for (const part of [replacer, upgrade, this.#learners]) part.observe()
+      this.reconcile()
       this.own.check()
       this.#checkSoleFounder()
+      const members = addresses.unaddressed()
+      if (members.length > 0) config.logger.warn('this node knows no address of some members', { members })
     })
   }
 
   stop(): void {
     this.#end?.()
+    this.#end = undefined
     this.own.stop()
   }
 
+  reconcile(): void {
+    const { onFatal, replacer, upgrade } = this.#options
+    const due = () => [...upgrade.due(), ...replacer.due(), ...this.#addressUpdates(), ...this.#learners.due()]
+    this.#begin(due).catch(onFatal)
+  }
+
+  /** Each change waits for its turn only while it is still due, so one that is stuck holds up no other. */
+  async #begin(due: () => readonly DueChange[]): Promise<void> {
+    const { clock, config, operations, replica } = this.#options
+    const current = () => (this.#end !== undefined && replica.role.established ? due() : [])
+    const commit = async ({ change, log = () => {} }: DueChange): Promise<void> => {
+      const key = JSON.stringify(change)
+      if (this.#begun.has(key)) return
+      this.#begun.add(key)
+      const check = () => {
+        if (!current().some((each) => JSON.stringify(each.change) === key))
+          throw new MeshError('Precondition', 'it is no longer due')
+      }
+      try {
+        await operations.change(change, clock.now() + connectionTimersOf(config).handshakeTimeoutMs, { check, log })
+      } catch (error) {
+        if (!(error instanceof MeshError)) throw error
+        config.logger.debug('membership change postponed', { change: change.type, why: error.message })
+      } finally {
+        this.#begun.delete(key)
+      }
+    }
+    await Promise.all(current().map(commit))
+  }
+
   /**
-   * A leader that has moved may lead a copy of the cluster. So it replaces all addresses in one change, and drops those
-   * that it cannot confirm. Their members tell it again, if their options name this cluster.
+   * Stores the addresses that a cluster lacks after an upgrade or a restore. A leader that has moved may lead a copy of the
+   * cluster. So it replaces all addresses in one change, and drops those that it cannot confirm. Their members tell it
+   * again, if their options name this cluster.
    */
-  #storeAddresses(): void {
+  #addressUpdates(): DueChange[] {
     const { addresses, replica } = this.#options
-    if (!replica.role.established || replica.hasOlderRules) return
+    if (replica.hasOlderRules) return []
     const { hasMoved } = addresses
     const members = allMembers(replica.driver.status().membership).flatMap((member) => {
       const url = hasMoved || member.url === undefined ? addresses.toStore(member.id) : member.url
       return url === member.url ? [] : [{ ...member, url }]
     })
-    if (members.length > 0) replica.driver.changeMembership({ type: 'update', members })
+    return members.length > 0 ? [{ change: { type: 'update', members } }] : []
   }
 
   /** Such a node adds no member, so its options were changed after the cluster had grown. */

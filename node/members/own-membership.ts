@@ -4,15 +4,13 @@
  * a leader is that its log does not list.
  */
 
-import { allMembers, type Clock, isSameMember, type Member } from '../../raft/index.ts'
+import { allMembers, isAmong, isSameMember, type Member, memberIds, vanishedMembers } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { stoppedError } from '../base/stopped.ts'
-import type { NodeConfig } from '../config/config.ts'
-import type { MemberCall, PeerIdentity } from '../peers/handshake.ts'
+import type { MemberCall } from '../peers/handshake.ts'
 import type { CallAnswer } from '../peers/member-calls.ts'
-import type { Mesh } from '../peers/mesh.ts'
-import type { Replica } from '../replica/replica.ts'
-import type { AddressBook } from './address-book.ts'
+import { FOURTH_FORMAT_FROM_VERSION, type MemberParts, VOTERS_NEEDED } from './member-parts.ts'
+import type { MemberRequests } from './member-requests.ts'
 
 /** How long a node is without a leader before it asks for one, milliseconds. */
 const LEADERLESS_MS = 5_000
@@ -31,27 +29,10 @@ const MOVED =
   'this node has moved and dials no stored address: name a running member in its option join, or, if all have moved, ' +
   'list them in the option cluster'
 
-export interface OwnMembershipOptions {
-  readonly clock: Clock
-  readonly config: NodeConfig
-  readonly self: () => PeerIdentity
-  readonly replica: Pick<
-    Replica,
-    'driver' | 'handOver' | 'hasOlderRules' | 'member' | 'membership' | 'registered' | 'role'
-  >
-  readonly mesh: Pick<Mesh, 'call'>
-  readonly addresses: AddressBook
-  /** Whether this node would raise the memory alarm as a voter. */
-  readonly isHeapFull: () => boolean
-  /** Answers a call while this node leads. */
-  readonly answer: (caller: PeerIdentity, call: MemberCall) => Promise<CallAnswer>
-  /** Called, perhaps repeatedly, when the cluster has removed this node, and not through `leave`. */
-  readonly onRemoved: () => void
-  readonly onFatal: (error: unknown) => void
-}
-
 export class OwnMembership {
-  readonly #options: OwnMembershipOptions
+  readonly #options: MemberParts
+  /** Answers a call while this node leads. */
+  readonly #requests: MemberRequests
   /** When this node last knew a leader, and when it may ask again. Monotonic milliseconds. */
   #ledAtMs: number
   #nextMs = Number.NEGATIVE_INFINITY
@@ -62,7 +43,8 @@ export class OwnMembership {
   #leaving: Promise<void> | undefined
   #isStopped = false
 
-  constructor(options: OwnMembershipOptions) {
+  constructor(options: MemberParts, requests: MemberRequests) {
+    this.#requests = requests
     this.#options = options
     this.#ledAtMs = options.clock.now()
   }
@@ -75,7 +57,8 @@ export class OwnMembership {
   /** Whether this learner does not ask to vote for now, because a voter with its heap would raise the memory alarm. */
   get waitsForHeap(): boolean {
     const { config, isHeapFull, replica } = this.#options
-    return config.voter && replica.member === 'learner' && isHeapFull()
+    const isNeeded = this.#votesIfNeeded && replica.membership!.voters.length < VOTERS_NEEDED
+    return (config.voter || isNeeded) && replica.member === 'learner' && isHeapFull()
   }
 
   /** Call at the start, and then about once a second. */
@@ -110,20 +93,32 @@ export class OwnMembership {
   }
 
   get #member(): Member {
-    const { node: id, incarnation } = this.#options.self()
+    const { node: id, incarnation } = this.#options.mesh.self
     return { id, incarnation }
   }
 
-  /** Until it has caught up, this node may be replaying a removal that was undone. A removed leader first hands over. */
+  /**
+   * Until it has caught up, this node may be replaying a removal that was undone. A removed leader first hands over. A learner
+   * that had vanished asks to join again, and the leader tells a replaced directory so (member-replacer.ts).
+   */
   get #isRemoved(): boolean {
-    const { replica, self } = this.#options
+    const { mesh, replica } = this.#options
     if (!replica.registered || replica.member !== 'none' || replica.role.role === 'leader') return false
-    return self().joined && !replica.driver.status().isMember
+    const { membership } = replica.driver.status()
+    const isListed = memberIds(membership).includes(mesh.self.node)
+    return mesh.self.joined && !isListed && !isAmong(vanishedMembers(membership), this.#member)
   }
 
-  get #call(): 'voter' | 'learner' | 'address' {
+  /** A new node does not know the machine version yet, so it first joins as a learner. */
+  get #votesIfNeeded(): boolean {
+    const { config, replica, votesIfNeeded = false } = this.#options
+    return votesIfNeeded && config.join.length > 0 && replica.machine.version >= FOURTH_FORMAT_FROM_VERSION
+  }
+
+  get #call(): MemberCall {
     const { join, voter } = this.#options.config
     if (this.waitsForHeap) return 'learner'
+    if (this.#votesIfNeeded) return 'voterIfNeeded'
     return voter ? 'voter' : join.length > 0 ? 'learner' : 'address'
   }
 
@@ -172,11 +167,12 @@ export class OwnMembership {
 
   /** Asks the known nodes one by one, and the leader that one of them names, until the leader has answered. */
   async #callLeader(call: MemberCall): Promise<CallAnswer> {
-    const { addresses, answer, config, mesh, replica, self } = this.#options
+    const { addresses, config, mesh, replica } = this.#options
     const { leader } = replica.role
-    if (leader === config.id) return answer(self(), call)
+    if (leader === config.id) return this.#requests.answer(mesh.self, call)
     const urlsOf = (ids: readonly string[]) => ids.flatMap((id) => addresses.urlOf(id) ?? [])
     const urls = [...urlsOf(leader === undefined ? [] : [leader]), ...config.join, ...urlsOf(addresses.ids())]
+    if (replica.driver.status().membership === undefined) urls.push(...addresses.advertised())
     const tried = new Set([config.advertise])
     const problems: string[] = []
     for (let url = urls.shift(); url !== undefined && !this.#isStopped; url = urls.shift()) {
@@ -189,8 +185,9 @@ export class OwnMembership {
       }
       const { isDone, leader: named, refusal } = result.answer
       const { clusterId, node: id, url: advertised } = result.peer
+      addresses.onReached(result.peer, url)
       // A node that knows no leader may need this one to elect a leader.
-      if (advertised !== undefined && clusterId !== undefined && clusterId === self().clusterId)
+      if (advertised !== undefined && clusterId !== undefined && clusterId === mesh.self.clusterId)
         addresses.hint(id, advertised)
       if (named !== undefined) addresses.hint(named.id, named.url)
       if (isDone || refusal !== undefined) return result.answer
@@ -202,8 +199,8 @@ export class OwnMembership {
   }
 
   async #leave(): Promise<void> {
-    const { clock, replica, self } = this.#options
-    if (self().url === undefined) {
+    const { clock, mesh, replica } = this.#options
+    if (mesh.self.url === undefined) {
       throw new MeshError('Precondition', 'a node without an address that others can dial cannot leave by itself')
     }
     // A request to join must not take effect after the removal.

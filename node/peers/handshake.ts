@@ -30,9 +30,9 @@ export interface MachineVersions {
 
 /**
  * What a node asks of another one outside the mesh. `identify` asks nothing but the handshake. The others are for the
- * leader: to add the caller as a `learner` or a `voter`, to store a member's `address`, or to let it `leave`.
+ * leader: to add the caller in a role (`Member.joinsAs`), to store a member's `address`, or to let it `leave`.
  */
-const memberCalls = ['identify', 'learner', 'voter', 'address', 'leave'] as const
+const memberCalls = ['identify', 'learner', 'voter', 'voterIfNeeded', 'address', 'leave'] as const
 export type MemberCall = (typeof memberCalls)[number]
 
 export interface PeerIdentity {

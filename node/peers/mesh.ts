@@ -366,6 +366,7 @@ export class Mesh implements Transport {
    */
   #onConnection(connection: PeerConnection, direction: Direction): void {
     if (this.#isStopped) return connection.close()
+    this.#node.bootstrapGuard.onPeer(connection.peer)
     const peer = this.#peers.get(connection.peer.node) ?? this.#addUnlisted(connection.peer)
     if (peer === undefined) {
       // A node that joins dials before the leader has added it. If it is not added, its own log says why.

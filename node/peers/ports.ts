@@ -23,6 +23,8 @@ export interface MeshNode {
   readonly checkpointing: FetchInbox
   readonly space: SpaceInbox
   readonly replacer: MemberRegister
+  /** Learns of each completed handshake, before the connection is used or refused. */
+  readonly bootstrapGuard: { onPeer(peer: PeerIdentity): void }
   readonly dataLossGuard: BootWitness
   readonly addresses: {
     /** Returns the address of a node that has dialed in and is no known member, or undefined if it must be refused. */

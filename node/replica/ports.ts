@@ -18,6 +18,9 @@ export interface ReplicaNode {
   readonly readiness: ReplicaObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
+  readonly bootstrapGuard: { readonly allowsBootstrap: boolean }
+  /** `MembershipService`: begins the changes that are due, such as the upgrade of older data. */
+  readonly membershipService: { reconcile(): void }
   /** `AddressBook`: has the addresses for a new cluster's first entry, and makes the mesh follow the membership. */
   readonly addresses: { toStore(id: NodeId): string | undefined; update(): void }
 }
@@ -122,6 +125,4 @@ export interface VersionRegister {
    * nodes is unreachable.
    */
   foundingVersion(ids: Iterable<NodeId>): number | 'unknown'
-  /** If this node leads a cluster with older data, raises its machine version to that of the previous release. */
-  raiseToMinimum(): void
 }

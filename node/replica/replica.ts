@@ -122,7 +122,7 @@ export class Replica implements StateMachine {
   #membership: Membership | undefined
   #membershipIndex: LogIndex = 0
   #member: MemberRole = 'none'
-  #isArrivalLogged = false
+  #isArrivalLogged: boolean
   /** How many snapshots of the state are in progress. No entry is applied while there is one. */
   #snapshotsInProgress = 0
   #heapShortage: string | undefined
@@ -131,6 +131,7 @@ export class Replica implements StateMachine {
   constructor(options: ReplicaOptions, node: ReplicaNode) {
     const { boot, clock, config, group, mesh, recovered, space, wallNow } = options
     this.#options = options
+    this.#isArrivalLogged = options.identity.founded
     this.#node = node
     this.id = group
     this.machine = new Machine(group.id)
@@ -191,8 +192,7 @@ export class Replica implements StateMachine {
       this.router.resendStalled()
       this.#clusterClock.refresh()
       this.proposer.checkClock()
-      if (this.hasOlderRules) this.#node.machineUpgrade.raiseToMinimum()
-      else for (const task of [...this.#leaderTasks, this.#node.bucket]) task.check()
+      if (!this.hasOlderRules) for (const task of [...this.#leaderTasks, this.#node.bucket]) task.check()
       this.driver.shrinkCache()
       if (this.#heapShortage !== undefined && this.#role.role === 'leader') this.driver.transferLeadership()
     })
@@ -209,6 +209,7 @@ export class Replica implements StateMachine {
       storage: log,
       doubt,
       bootstrapped: identity.founded,
+      allowsBootstrap: () => this.#node.bootstrapGuard.allowsBootstrap,
       ...(recovered && { checkpoint: recovered.mark }),
       transport: mesh,
       clock,
@@ -454,7 +455,7 @@ export class Replica implements StateMachine {
   #followLeadership(): void {
     const isEstablished = this.#role.role === 'leader' && this.#role.established
     // Raft's driver is calling this method, so it cannot take a change now.
-    if (isEstablished && this.hasOlderRules) this.#options.clock.defer(() => this.#node.machineUpgrade.raiseToMinimum())
+    if (isEstablished && this.hasOlderRules) this.#options.clock.defer(() => this.#node.membershipService.reconcile())
     const wasProposing = this.#isProposing
     this.#isProposing = isEstablished && !this.hasOlderRules
     if (!this.#isProposing) for (const task of [this.#failureDetector, ...this.#leaderTasks]) task.stop()
@@ -566,8 +567,7 @@ export class Replica implements StateMachine {
    */
   #logArrival(isFounder: boolean, { clusterId, voters }: Membership): void {
     this.#isArrivalLogged = true
-    const { config, identity } = this.#options
-    if (identity.founded) return
+    const { config } = this.#options
     const what = isFounder
       ? 'bootstrapped a new cluster, which is empty'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'

@@ -62,7 +62,7 @@ export class MemoryNode {
     await core.readiness.ready()
     // Stop the components that poll the other members and the disk each second. Without them `advance` takes half the
     // time.
-    for (const watch of [core.replacer, core.membershipService, core.machineUpgrade, core.space]) watch.stop()
+    for (const watch of [core.membershipService, core.space]) watch.stop()
     return new MemoryNode(core, clock)
   }
 

@@ -18,7 +18,9 @@ export interface Member {
   /** Addresses that a member with this id has left, oldest first. Absent if there are none. */
   readonly formerUrls?: readonly string[]
   /** On a learner that has joined by itself: the role that it has asked for. Raft only stores it. */
-  readonly joinsAs?: 'learner' | 'voter'
+  readonly joinsAs?: 'learner' | 'voter' | 'voterIfNeeded'
+  /** On a removed member: the leader removed it by itself, so it may join again. Without a reason, a removal is final. */
+  readonly reason?: 'vanished'
 }
 
 export interface Membership extends Electorate<Member> {
@@ -40,12 +42,22 @@ export function allMembers(membership: Membership | undefined): readonly Member[
   return membership === undefined ? [] : [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
 }
 
+/** The ids of all members, each once. */
+export function memberIds(...memberships: readonly (Membership | undefined)[]): NodeId[] {
+  return [...new Set(memberships.flatMap(allMembers).map(({ id }) => id))]
+}
+
 export function isSameMember(one: Member, other: Member): boolean {
   return one.id === other.id && one.incarnation === other.incarnation
 }
 
 export function isAmong(members: readonly Member[], member: Member): boolean {
   return members.some((other) => isSameMember(member, other))
+}
+
+/** The removed members that may join again by themselves. */
+export function vanishedMembers(membership: Membership | undefined): readonly Member[] {
+  return membership?.removed?.filter(({ reason }) => reason === 'vanished') ?? []
 }
 
 /** Whether this member, with exactly this incarnation, is a voter. */
@@ -60,48 +72,57 @@ export function isImpostor(membership: Membership, { id, incarnation }: Member):
 }
 
 /**
- * The formats of a membership: the first one, the one with a machine version, and the newest, which has addresses. They
- * are on disk and on the wire: keep a reader for each. A release stops when it reads a format that it does not know,
- * before it applies an entry. So a membership is written in the oldest one that holds it.
+ * The formats of a membership: the first one, the one with a machine version, the one with addresses, and the newest, which
+ * has the reasons of removals and the role `voterIfNeeded`. They are on disk and on the wire: keep a reader for each. A
+ * release stops when it reads a format that it does not know, before it applies an entry. So a membership is written in the
+ * oldest one that holds it.
  */
 const FIRST_FORMAT = 1
 const SECOND_FORMAT = 2
-const FORMAT_VERSION = 3
+const THIRD_FORMAT = 3
+const FORMAT_VERSION = 4
 
-/** The codes of `Member.joinsAs`. Never renumber them. */
-const JOINS_AS = [undefined, 'learner', 'voter'] as const
+/** The codes of `Member.joinsAs` and `Member.reason`. Never renumber them. */
+const JOINS_AS = [undefined, 'learner', 'voter', 'voterIfNeeded'] as const
+const REASONS = [undefined, 'vanished'] as const
 
 /**
  * Format u8; machine version u16, from format 2 on; cluster id; then the lists of voters, outgoing voters and learners,
- * and in format 3 that of removed members. A list is a u16 count followed by id and incarnation of each member, and in
- * format 3 by its URL, which may be empty, `joinsAs` as a u8, and its former URLs after their count as a u8. A string is
- * a u16 length followed by UTF-8.
+ * and from format 3 on that of removed members. A list is a u16 count followed by id and incarnation of each member, from
+ * format 3 on by its URL, which may be empty, `joinsAs` as a u8, and its former URLs after their count as a u8, and in
+ * format 4 by `reason` as a u8. A string is a u16 length followed by UTF-8.
  */
 export function encodeMembership(membership: Membership): Uint8Array {
   const { machineVersion, removed = [] } = membership
   const lists = [membership.voters, membership.votersOutgoing, membership.learners]
-  const hasAddresses = removed.length > 0 || allMembers(membership).some(({ url, joinsAs }) => url || joinsAs)
-  const bytes: number[] = []
-  if (machineVersion === undefined) {
-    invariant(!hasAddresses, 'membership: addresses without a machine version')
-    bytes.push(FIRST_FORMAT)
-  } else {
-    bytes.push(hasAddresses ? FORMAT_VERSION : SECOND_FORMAT)
+  const format = formatOf(membership)
+  const bytes: number[] = [format]
+  if (format > FIRST_FORMAT) {
+    invariant(machineVersion !== undefined, 'membership: addresses without a machine version')
     putUint16(bytes, machineVersion)
   }
   putString(bytes, membership.clusterId)
-  for (const list of hasAddresses ? [...lists, removed] : lists) {
+  for (const list of format >= THIRD_FORMAT ? [...lists, removed] : lists) {
     putUint16(bytes, list.length)
-    for (const { id, incarnation, url = '', joinsAs, formerUrls = [] } of list) {
+    for (const { id, incarnation, url = '', joinsAs, formerUrls = [], reason } of list) {
       putString(bytes, id)
       putString(bytes, incarnation)
-      if (!hasAddresses) continue
+      if (format < THIRD_FORMAT) continue
       putString(bytes, url)
       bytes.push(JOINS_AS.indexOf(joinsAs), formerUrls.length)
       for (const former of formerUrls) putString(bytes, former)
+      if (format > THIRD_FORMAT) bytes.push(REASONS.indexOf(reason))
     }
   }
   return Uint8Array.from(bytes)
+}
+
+function formatOf(membership: Membership): number {
+  const { machineVersion, removed = [] } = membership
+  const members = [...allMembers(membership), ...removed]
+  if (members.some(({ joinsAs, reason }) => joinsAs === 'voterIfNeeded' || reason)) return FORMAT_VERSION
+  if (removed.length > 0 || members.some(({ url, joinsAs }) => url || joinsAs)) return THIRD_FORMAT
+  return machineVersion === undefined ? FIRST_FORMAT : SECOND_FORMAT
 }
 
 function putUint16(bytes: number[], value: number): void {
@@ -124,13 +145,12 @@ export function decodeMembership(data: Uint8Array): Membership {
   const format = reader.uint8()
   const isKnown = format >= FIRST_FORMAT && format <= FORMAT_VERSION
   invariant(isKnown, () => `membership: format ${format} is unknown to this program`)
-  const hasAddresses = format === FORMAT_VERSION
   const raised = format !== FIRST_FORMAT && { machineVersion: reader.uint16() }
   const clusterId = reader.text()
-  const voters = reader.members(hasAddresses)
-  const votersOutgoing = reader.members(hasAddresses)
-  const learners = reader.members(hasAddresses)
-  const removed = hasAddresses ? reader.members(true) : []
+  const voters = reader.members(format)
+  const votersOutgoing = reader.members(format)
+  const learners = reader.members(format)
+  const removed = format >= THIRD_FORMAT ? reader.members(format) : []
   reader.end()
   invariant(voters.length > 0, 'membership: without voters')
   return { clusterId, voters, votersOutgoing, learners, ...raised, ...(removed.length > 0 && { removed }) }
@@ -164,12 +184,20 @@ class Reader {
     return new TextDecoder().decode(this.#take(this.uint16()))
   }
 
-  members(hasAddresses: boolean): Member[] {
-    const members: Member[] = []
-    for (let left = this.uint16(); left > 0; left--) {
-      members.push({ id: this.text(), incarnation: this.text(), ...(hasAddresses && this.#address()) })
-    }
-    return members
+  members(format: number): Member[] {
+    return Array.from({ length: this.uint16() }, () => ({
+      id: this.text(),
+      incarnation: this.text(),
+      ...(format >= THIRD_FORMAT && this.#address()),
+      ...(format > THIRD_FORMAT && this.#reason()),
+    }))
+  }
+
+  #reason(): Pick<Member, 'reason'> {
+    const code = this.uint8()
+    invariant(code < REASONS.length, () => `membership: the reason ${code} is unknown`)
+    const reason = REASONS[code]
+    return reason === undefined ? {} : { reason }
   }
 
   #address(): Omit<Member, 'id' | 'incarnation'> {

@@ -57,6 +57,8 @@ export interface RaftOptions {
    * must not bootstrap a new cluster.
    */
   readonly bootstrapped?: boolean
+  /** While this returns false, this node neither campaigns nor votes in a cluster's first election. Default: true. */
+  readonly allowsBootstrap?: () => boolean
   /** Returns a random number, uniform in [0, 1). */
   readonly random: () => number
   /** Generates the id of a new cluster. Only the leader that wins the first election calls it. */

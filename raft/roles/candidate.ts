@@ -106,7 +106,7 @@ function isElected(state: RaftState): boolean {
   if (result !== 'won') return false
   // Entry 1 needs the machine version, which is unknown if a member has become unreachable since its vote. The election
   // then times out, and is repeated.
-  return state.membership !== undefined || state.bootstrapMachineVersion?.() !== 'unknown'
+  return state.membership !== undefined || (state.mayBootstrap() && state.bootstrapMachineVersion?.() !== 'unknown')
 }
 
 function tally(state: RaftState): VoteResult {

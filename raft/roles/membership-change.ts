@@ -27,6 +27,7 @@ import {
   isVoter,
   type Member,
   type Membership,
+  vanishedMembers,
 } from '../base/membership.ts'
 import type { VoteRequest } from '../base/message.ts'
 import { EntryType, type LogIndex, type NodeId } from '../base/types.ts'
@@ -39,10 +40,13 @@ export type MembershipChange =
   | { readonly type: 'addLearner'; readonly member: Member }
   /** Sets the given `url` and `joinsAs` of members that are listed with exactly these incarnations. No quorum changes. */
   | { readonly type: 'update'; readonly members: readonly Member[] }
-  /** Makes a learner a voter. If an older incarnation of its id is a voter, the learner replaces it. */
-  | { readonly type: 'promote'; readonly id: NodeId }
-  /** Removes the voter and the learner that are listed under this id. */
-  | { readonly type: 'remove'; readonly id: NodeId }
+  /**
+   * Makes a learner a voter, and the learner `together` in the same step. If an older incarnation of its id is a voter, the
+   * learner replaces it.
+   */
+  | { readonly type: 'promote'; readonly id: NodeId; readonly together?: NodeId }
+  /** Removes the voter and the learner that are listed under this id. Without a reason, its earlier removals become final. */
+  | { readonly type: 'remove'; readonly id: NodeId; readonly reason?: 'vanished' }
   /** Upgrades the state machine's version from this entry on. All members must support that version. */
   | { readonly type: 'raise'; readonly machineVersion: number }
 
@@ -75,7 +79,7 @@ const REMOVAL_GRACE_ELECTIONS = 10
 /** The most removed members that get the log at the same time. */
 const REMOVED_PEERS_MAX = 16
 
-/** How many removed members a membership remembers. */
+/** How many removed members a membership remembers: so many that have vanished, and so many others. */
 const REMOVED_MEMBERS_MAX = 32
 
 /** How many former addresses of a member are remembered: the first one, and the latest ones. */
@@ -104,9 +108,9 @@ function nextMembership(state: RaftState, current: Membership, change: Membershi
     case 'update':
       return withUpdated(current, change.members)
     case 'promote':
-      return withPromoted(state, current, change.id)
+      return withPromoted(state, current, [change.id, change.together ?? change.id])
     case 'remove':
-      return without(current, change.id)
+      return without(current, change.id, change.reason)
     case 'raise': {
       const { machineVersion } = change
       return machineVersion > (current.machineVersion ?? 0) ? { ...current, machineVersion } : 'notNewer'
@@ -120,7 +124,10 @@ function withLearner(current: Membership, member: Member): Membership | ChangeRe
   const previous = [...(current.removed ?? []), ...allMembers(current)].findLast(({ id }) => id === member.id)
   return {
     ...current,
-    learners: [...current.learners.filter(isOther), previous === undefined ? member : changed(previous, member)],
+    learners: [
+      ...current.learners.filter(isOther),
+      previous === undefined ? member : changed(withoutReason(previous), member),
+    ],
     removed: current.removed?.filter((each) => !isSameMember(each, member)) ?? [],
   }
 }
@@ -146,15 +153,21 @@ function asVoter({ joinsAs: _, ...voter }: Member): Member {
   return voter
 }
 
-function withPromoted(state: RaftState, current: Membership, id: NodeId): Membership | ChangeRejection {
-  const learner = current.learners.find((member) => member.id === id)
-  if (learner === undefined) return current.voters.some((voter) => voter.id === id) ? 'alreadyMember' : 'unknownMember'
-  if (!isCaughtUp(state, learner)) return 'notCaughtUp'
+function withoutReason({ reason: _, ...member }: Member): Member {
+  return member
+}
+
+function withPromoted(state: RaftState, current: Membership, ids: readonly NodeId[]): Membership | ChangeRejection {
+  const isNamed = ({ id }: Member) => ids.includes(id)
+  const promoted = current.learners.filter(isNamed)
+  const missing = ids.find((id) => !promoted.some((learner) => learner.id === id))
+  if (missing !== undefined) return current.voters.some(({ id }) => id === missing) ? 'alreadyMember' : 'unknownMember'
+  if (!promoted.every((learner) => isCaughtUp(state, learner))) return 'notCaughtUp'
   return {
     ...current,
-    voters: [...current.voters.filter((voter) => voter.id !== id), asVoter(learner)],
+    voters: [...current.voters.filter((voter) => !isNamed(voter)), ...promoted.map(asVoter)],
     votersOutgoing: current.voters,
-    learners: current.learners.filter((member) => member !== learner),
+    learners: current.learners.filter((learner) => !isNamed(learner)),
   }
 }
 
@@ -182,17 +195,25 @@ export function isReplicating(state: RaftState, { counts, mode, activeTick }: Pr
   return counts && mode === 'replicate' && state.ticks - activeTick <= state.tuning.electionTicks
 }
 
-function without(current: Membership, id: NodeId): Membership | ChangeRejection {
+function without(current: Membership, id: NodeId, reason: Member['reason']): Membership | ChangeRejection {
   const others = (members: readonly Member[]) => members.filter((member) => member.id !== id)
   const [voters, learners] = [others(current.voters), others(current.learners)]
   if (voters.length === 0) return 'lastVoter'
   const isVoterGone = voters.length < current.voters.length
-  if (!isVoterGone && learners.length === current.learners.length) return 'unknownMember'
+  const known = [...allMembers(current), ...(reason === undefined ? vanishedMembers(current) : [])]
+  if (!known.some((member) => member.id === id)) return 'unknownMember'
   // A member without an address is not remembered, since that would need a format that older releases cannot read.
   const gone = allMembers(current).filter((member) => member.id === id && member.url !== undefined)
-  const removed = [...(current.removed ?? []), ...gone.map((member) => asVoter(changed(member, { url: undefined })))]
-  const votersOutgoing = isVoterGone ? current.voters : []
-  return { ...current, voters, votersOutgoing, learners, removed: removed.slice(-REMOVED_MEMBERS_MAX) }
+  const all = [
+    ...(current.removed ?? []).map((member) =>
+      member.id === id && reason === undefined ? withoutReason(member) : member,
+    ),
+    ...gone.map((member) => asVoter(changed(member, { url: undefined, ...(reason && { reason }) }))),
+  ]
+  const removed = all.filter(
+    (member, at) => all.slice(at).filter((later) => later.reason === member.reason).length <= REMOVED_MEMBERS_MAX,
+  )
+  return { ...current, voters, votersOutgoing: isVoterGone ? current.voters : [], learners, removed }
 }
 
 /**

@@ -48,7 +48,7 @@ export class RaftState {
   readonly bootstrapMachineVersion: RaftOptions['bootstrapMachineVersion']
   readonly bootstrapUrl: RaftOptions['bootstrapUrl']
   /** False for a node that joins, and if the data directory has belonged to a cluster, even if the log is empty now. */
-  readonly mayBootstrap: boolean
+  readonly mayBootstrap: () => boolean
   readonly log: RaftLog
   readonly memberships = new MembershipHistory()
   readonly timer: ElectionTimer
@@ -120,7 +120,8 @@ export class RaftState {
     this.generateClusterId = options.generateClusterId
     this.bootstrapMachineVersion = options.bootstrapMachineVersion
     this.bootstrapUrl = options.bootstrapUrl
-    this.mayBootstrap = options.bootstrapped !== true && options.memberIds.length > 0
+    const { allowsBootstrap = () => true, bootstrapped, memberIds } = options
+    this.mayBootstrap = bootstrapped === true || memberIds.length === 0 ? () => false : allowsBootstrap
     this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
     // Ignore the stored commit index if this node may have lost synced state (a *doubt*). The log may then hold old
     // entries whose replacements were lost, and the commit index may refer to the replacements.
@@ -230,7 +231,7 @@ export class RaftState {
    */
   get mayCampaign(): boolean {
     const { membership, memberships } = this
-    if (membership === undefined) return this.mayBootstrap
+    if (membership === undefined) return this.mayBootstrap()
     if (isVoter(membership, this.self)) return true
     if (isAmong(membership.learners, this.self)) return false
     const isPending = memberships.currentIndex > this.log.commitIndex && this.#doubt === 0

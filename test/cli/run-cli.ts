@@ -20,7 +20,8 @@ export const program = inject('cliProgram')
 
 function environmentWith(variables: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   // XDG_CONFIG_HOME hides the developer's own saved contexts.
-  return { PATH: process.env.PATH, HOME: process.env.HOME, XDG_CONFIG_HOME: configHome(), ...variables }
+  const { HOME, MESHMQ_BOOTSTRAP_AT_ONCE, PATH } = process.env
+  return { PATH, HOME, MESHMQ_BOOTSTRAP_AT_ONCE, XDG_CONFIG_HOME: configHome(), ...variables }
 }
 
 /** A command in a process of its own, as users run it. */

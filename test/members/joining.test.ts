@@ -1,9 +1,11 @@
 /** Members that join, move and leave by themselves: whole nodes on a simulated clock. */
 import { describe, expect, it } from 'vitest'
+import { quorumOf } from '../../node/cli/cluster/check.ts'
 import { PROMOTE_AFTER_MS, VANISHED_AFTER_MS } from '../../node/members/joined-learners.ts'
-import { allMembers } from '../../raft/index.ts'
+import { allMembers, encodeMembership } from '../../raft/index.ts'
 import { TestHeap } from '../memory/test-heap.ts'
 import { Cluster, type ClusterSetup } from '../streams/support/cluster.ts'
+import { oldCluster } from '../streams/support/old-directories.ts'
 import { PROXY_ADDRESS, type SimulatedNode } from '../system/node.ts'
 
 class Scene {
@@ -36,6 +38,11 @@ class Scene {
     node.membership = { join: [through.url], voter }
     node.start()
     return node
+  }
+
+  /** Starts a node as `meshmq start --join` does. */
+  startStandalone(): SimulatedNode {
+    return Object.assign(this.startJoiner(false, this.cluster.nodes[0]), { votesIfNeeded: true })
   }
 
   async join(role: 'voter' | 'learner'): Promise<SimulatedNode> {
@@ -153,6 +160,22 @@ describe('a node with join', () => {
     expect(node.core!.report.ready().warnings).toContainEqual(expect.stringContaining('stays a learner'))
     node.run(() => heap.grow(0, { isFull: true }))
     await cluster.until(() => scene.roles.n4 === 'voter')
+  })
+
+  it('is not added before the leader has upgraded older data', async () => {
+    const { cluster } = await oldCluster('compacted-3')
+    const scene = new Scene(cluster)
+    for (const node of cluster.nodes) {
+      node.start()
+      await cluster.until(() => node.core !== undefined)
+      node.core!.membershipService.stop()
+    }
+    await cluster.until(() => cluster.leader !== undefined)
+    const node = scene.startJoiner(false, cluster.leader)
+    await scene.refused(node, /has not reached the machine version of the previous release/)
+    expect(scene.roles).toEqual(founders)
+    cluster.leader.core!.membershipService.start()
+    await cluster.until(() => scene.roles.n4 === 'learner')
   })
 
   it('is not added if the leader cannot reach it at the address that it advertises', async () => {
@@ -491,4 +514,166 @@ it('Of the members that vanish, only a learner that has joined by itself is remo
   await cluster.pass(30_000)
   expect(scene.roles).toEqual({ ...founders, n5: 'learner' })
   expect(spare()).toEqual([0, ['no further voter may fail: the cluster needs 2 of its 3 voters']])
+})
+
+describe('founders with empty directories', () => {
+  /** Two founders of five voters are down for so long that the others dial them only once a second. */
+  async function loseFounders() {
+    const scene = await Scene.start({ nodes: 2 })
+    const { cluster } = scene
+    const lost = [...cluster.nodes]
+    const others = [scene.startJoiner(true), scene.startJoiner(true), scene.startJoiner(true)]
+    await cluster.until(() => cluster.areCaughtUp())
+    expect(lost[0]!.core!.report.ready().warnings).toEqual([expect.stringContaining('restart them with --join')])
+    expect(others[0]!.core!.report.ready()).toEqual({ ok: true })
+    for (const node of lost) await scene.stop(node)
+    for (const node of lost) node.wipe()
+    for (const node of lost) node.membership = { cluster: Object.fromEntries(lost.map(({ id, url }) => [id, url])) }
+    await cluster.pass(5_000)
+    return { scene, cluster, lost, others }
+  }
+
+  it('return to their cluster', async () => {
+    const { cluster, lost } = await loseFounders()
+    await cluster.restart()
+    expect(new Set(cluster.nodes.map(({ core }) => core!.report.status().clusterId)).size).toBe(1)
+    expect(await cluster.gapsAt(lost[0]!)).toEqual([])
+  })
+
+  it('bootstrap nothing once a member has dialed one of them, even after a restart without the members', async () => {
+    const { scene, cluster, lost, others } = await loseFounders()
+    for (const node of others.slice(1)) await scene.stop(node)
+    lost[0]!.start()
+    await cluster.pass(2_000)
+    for (const node of [others[0]!, lost[0]!]) await scene.stop(node)
+    for (const node of lost) node.start()
+    await cluster.pass(15_000)
+    expect(lost.map(({ core }) => core!.report.status().lastIndex)).toEqual([0, 0])
+    expect(lost[0]!.core!.report.ready().warnings).toEqual([expect.stringContaining('knows of a cluster')])
+    await cluster.restart()
+  })
+
+  it('bootstrap after their wait if there is no member', async () => {
+    const cluster = new Cluster({})
+    for (const node of cluster.nodes) node.wipe()
+    for (const node of cluster.nodes) node.start()
+    await cluster.pass(2_900)
+    expect(cluster.nodes.map(({ core }) => core!.report.status().term)).toEqual([0, 0, 0])
+    await cluster.restart()
+  })
+})
+
+it.each([1, 2])('An emptied node is added by a leader that has moved, when %i members have moved', async (count) => {
+  const scene = await Scene.start()
+  const { cluster } = scene
+  const [emptied, ...others] = cluster.nodes as [SimulatedNode, SimulatedNode, SimulatedNode]
+  const founding = Object.fromEntries(cluster.nodes.map(({ id, url }) => [id, url]))
+  for (const node of others.slice(0, count)) {
+    await scene.move(node, { cluster: founding })
+    await scene.expectLinks()
+  }
+  if (cluster.leader !== others[0]) await cluster.operate({ what: 'transfer', to: others[0].id, timeoutMs: 5_000 })
+  await scene.stop(emptied)
+  emptied.wipe()
+  emptied.start()
+  await scene.expectLinks()
+})
+
+it('A learner that hangs shortly before its promotion is not promoted while a voter is down', async () => {
+  const scene = await Scene.start({ electionTimeoutMs: 8_000 })
+  const { cluster } = scene
+  await scene.stop(cluster.followers[0]!)
+  const node = scene.startJoiner(true, cluster.leader)
+  await cluster.until(() => node.core?.replica.ready === true)
+  await cluster.pass(PROMOTE_AFTER_MS / 2)
+  node.pause()
+  await cluster.pass(2 * PROMOTE_AFTER_MS)
+  expect(cluster.leader.core!.replica.driver.status().membership!.learners).toMatchObject([{ id: 'n4' }])
+  await cluster.append(1)
+})
+
+describe('a node that asks to vote only if it is needed', () => {
+  it('waits beside a single voter for a second one, and no more than two are promoted', async () => {
+    const scene = await Scene.start({ nodes: 1 })
+    const { cluster } = scene
+    await cluster.allowGrowth()
+    const first = scene.startStandalone()
+    await cluster.pass(2 * PROMOTE_AFTER_MS)
+    expect(scene.roles).toEqual({ n1: 'voter', n2: 'learner' })
+    expect(first.core!.report.ready().warnings).toEqual([expect.stringContaining('no further voter may fail')])
+    const seen = cluster.leader.core!.report.status()
+    const members = cluster.nodes.map(({ id, core }) => ({ id, role: scene.roles[id], status: core!.report.status() }))
+    expect(quorumOf({ seen, members } as unknown as Parameters<typeof quorumOf>[0]).state).toBe(1)
+    for (let i = 0; i < 2; i++) scene.startStandalone()
+    const voters = () => cluster.leader.core!.replica.driver.status().membership!.voters.length
+    await cluster.until(() => voters() > 1)
+    expect(voters()).toBe(3)
+    await cluster.pass(PROMOTE_AFTER_MS)
+    expect(Object.values(scene.roles)).toEqual(['voter', 'voter', 'voter', 'learner'])
+    await cluster.operate({ what: 'remove', id: 'n2', timeoutMs: 10_000 })
+    await cluster.until(() => Object.values(scene.roles).join() === 'voter,voter,voter')
+  })
+
+  it('stays a learner until the upgrade is finalized, and is removed for good if it vanishes before', async () => {
+    const scene = await Scene.start({ nodes: 2, isHeldBack: true, vanishedAfterMs: 3_000 })
+    const { cluster } = scene
+    const old = [...cluster.nodes]
+    const [stays, vanishes] = [scene.startStandalone(), scene.startStandalone()]
+    await cluster.pass(2 * PROMOTE_AFTER_MS)
+    vanishes.crash()
+    await cluster.until(() => scene.roles.n4 === undefined)
+    expect(scene.roles.n3).toBe('learner')
+    expect(encodeMembership(scene.membership!)[0]).toBe(3)
+    for (const node of old) {
+      await scene.stop(node)
+      node.release = 'present'
+      await cluster.restart(old)
+    }
+    await cluster.pass(2_000)
+    await cluster.operate({ what: 'upgrade', timeoutMs: 10_000 })
+    await cluster.until(() => cluster.areCaughtUp([stays]))
+  })
+})
+
+describe('a learner that was removed because it had vanished', () => {
+  async function vanish(how: (node: SimulatedNode) => void) {
+    const scene = await Scene.start({ vanishedAfterMs: 3_000 })
+    const node = await scene.join('learner')
+    how(node)
+    await scene.cluster.until(() => scene.roles.n4 === undefined)
+    await scene.cluster.append(1)
+    return { scene, cluster: scene.cluster, node }
+  }
+
+  it.each(['crash', 'pause'] as const)('joins again by itself after a %s', async (fault) => {
+    const { scene, cluster, node } = await vanish((node) => node[fault]())
+    if (fault === 'pause') node.resume()
+    else await cluster.checkpoint()
+    node.start()
+    await cluster.until(() => {
+      expect(node.core?.readiness.isRemoved).not.toBe(true)
+      return scene.roles.n4 === 'learner' && node.core?.replica.ready === true
+    })
+    expect(await cluster.gapsAt(node)).toEqual([])
+    expect(scene.membership!.removed).toBeUndefined()
+  })
+
+  it.each(['operator', 'leave'])('stays out after a removal by %s', async (by) => {
+    const { scene, cluster, node } = await vanish((node) => node.crash())
+    if (by === 'operator') await cluster.operate({ what: 'remove', id: 'n4', timeoutMs: 10_000 })
+    else {
+      // The node's own request to join must not come first.
+      const undo = cluster.nodes.map(({ id }) => cluster.network.cut('n4', id))
+      node.start()
+      await cluster.until(() => node.core !== undefined)
+      const left = node.core!.membershipService.own.leave()
+      await cluster.pass(12_000)
+      for (const each of undo) each()
+      await cluster.run(left)
+      await scene.stop(node)
+    }
+    node.start()
+    await scene.refused(node, /was removed from the cluster/)
+    expect(scene.roles).toEqual(founders)
+  })
 })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { MachineUpgrade, RAISE_AFTER_MS } from '../../node/members/machine-upgrade.ts'
-import type { MembershipChange } from '../../raft/index.ts'
+import type { MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { MACHINE_VERSION_MIN as MIN } from '../../wire/machine-version.ts'
 import { HandClock } from '../checkpointing/support.ts'
 
@@ -36,13 +36,8 @@ class Cluster {
       }),
       outdated: () => this.outdated,
       driver: {
-        transferLeadership: (to) => this.transfers.push(to) > 0,
-        status: () => ({ role: this.role, established: true }),
-        changeMembership: (change) => {
-          this.changes.push(change)
-          if (change.type === 'raise') this.inForce = change.machineVersion
-          return { index: 9 }
-        },
+        transferLeadership: (to) => this.transfers.push(to!) > 0,
+        status: () => ({ established: this.role === 'leader' }) as RaftStatus,
       },
       identities: (node) => {
         if (!this.linked.has(node)) return []
@@ -51,11 +46,21 @@ class Cluster {
         return [{ node, incarnation: 'a', bootId: 1, clusterId: 'c', joined: true, machine }]
       },
     })
-    this.upgrade.start()
+  }
+
+  poll(): void {
+    this.upgrade.observe()
+    for (const { change } of this.upgrade.due()) {
+      this.changes.push(change)
+      if (change.type === 'raise') this.inForce = change.machineVersion
+    }
   }
 
   pass(ms: number): void {
-    for (let left = ms; left > 0; left -= 60_000) void this.clock.advance(Math.min(left, 60_000))
+    for (let left = ms; left > 0; left -= 30_000) {
+      void this.clock.advance(Math.min(left, 30_000))
+      this.poll()
+    }
   }
 }
 
@@ -75,7 +80,7 @@ describe('the leader', () => {
   it('raises older data to the version of the previous release at once, although a member is gone', () => {
     const cluster = Object.assign(new Cluster(), { inForce: 3 })
     cluster.linked.delete('n3')
-    for (let i = 0; i < 2; i++) cluster.upgrade.raiseToMinimum()
+    for (let i = 0; i < 2; i++) cluster.poll()
     expect(cluster.changes).toEqual([{ type: 'raise', machineVersion: MIN }])
   })
 
@@ -85,7 +90,7 @@ describe('the leader', () => {
   ])('raises nothing while a refused member runs, and lets the previous release lead: %j', ({ n2, transfers }) => {
     const cluster = Object.assign(new Cluster(), { inForce: MIN - 1, outdated: ['n3'] })
     cluster.linked.set('n2', n2).delete('n3')
-    cluster.upgrade.raiseToMinimum()
+    cluster.poll()
     expect([cluster.changes, cluster.transfers]).toEqual([[], transfers])
   })
 

@@ -1,13 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MemberReplacer } from '../../node/members/member-replacer.ts'
-import type { ChangeRejection, Membership, MembershipChange } from '../../raft/index.ts'
-import { HandClock, silent } from '../checkpointing/support.ts'
+import type { Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
+import { silent } from '../checkpointing/support.ts'
 import { machine } from '../support/machine-versions.ts'
 
 const member = (id: string, incarnation = 'old') => ({ id, incarnation })
 
 describe('the member replacer', () => {
-  const clock = new HandClock()
   let membership: Membership
   let role: 'leader' | 'follower'
   /** The directory behind each open connection, by id. Each is fresh unless the test changes it. */
@@ -24,12 +23,14 @@ describe('the member replacer', () => {
   let fatal: string[]
   let logged: string[]
   let changes: MembershipChange[]
-  let refusal: ChangeRejection | undefined
   let replacer: MemberReplacer
   let boot: number
 
-  const polls = async (count: number) => {
-    for (; count > 0; count--) await clock.advance(500)
+  const polls = (count: number) => {
+    for (; count > 0; count--) {
+      replacer.observe()
+      changes.push(...replacer.due().map(({ change }) => change))
+    }
   }
 
   beforeEach(() => {
@@ -51,20 +52,12 @@ describe('the member replacer', () => {
     fatal = []
     logged = []
     changes = []
-    refusal = undefined
     boot = 1
-    replacer?.stop()
     replacer = new MemberReplacer({
-      clock,
       logger: { ...silent, warn: (what) => void logged.push(what) },
       own: 'n1',
-      urlOf: (id) => (id <= 'n5' ? `ws://${id}:1` : undefined),
       driver: {
-        status: () => ({ role, established: role === 'leader', membership }),
-        changeMembership: (change) => {
-          changes.push(change)
-          return refusal ?? { index: 1 }
-        },
+        status: () => ({ role, established: role === 'leader', membership }) as RaftStatus,
       },
       applied: {
         get membership() {
@@ -90,67 +83,65 @@ describe('the member replacer', () => {
       },
       onFatal: (error) => void fatal.push(error.message),
     })
-    replacer.start()
   })
 
-  it('makes a member whose directory was emptied a learner, and then a voter again', async () => {
-    await polls(10)
+  it('makes a member whose directory was emptied a learner, and then a voter again', () => {
+    polls(10)
     expect(changes).toEqual([])
     connections.set('n3', 'new')
-    await polls(2)
+    polls(1)
     expect(changes).toEqual([])
-    await polls(1)
+    polls(1)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'new') }])
     membership = { ...membership, learners: [member('n3', 'new')] }
-    refusal = 'notCaughtUp'
-    await polls(2)
+    polls(2)
     expect(changes.slice(1)).toEqual([
       { type: 'promote', id: 'n3' },
       { type: 'promote', id: 'n3' },
     ])
   })
 
-  it('does not add unknown nodes, and does not promote learners', async () => {
+  it('does not add unknown nodes, and does not promote learners', () => {
     connections.set('n4', 'any')
     connections.set('n5', 'is')
     membership = { ...membership, learners: [member('n5', 'is')] }
-    await polls(10)
+    polls(10)
     expect(changes).toEqual([])
   })
 
-  it('waits until it has seen the same directory for a while', async () => {
+  it('waits until it has seen the same directory for a while', () => {
     for (let flap = 0; flap < 8; flap++) {
       connections.set('n3', flap % 2 === 0 ? 'one' : 'two')
-      await polls(2)
+      polls(1)
     }
     expect(changes).toEqual([])
   })
 
-  it('does not promote a learner whose place has another directory by now', async () => {
+  it('does not promote a learner whose place has another directory by now', () => {
     membership = { ...membership, learners: [member('n3', 'new')] }
     connections.set('n3', 'newer')
-    await polls(3)
+    polls(2)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'newer') }])
   })
 
-  it('takes a learner with another directory back as a learner', async () => {
+  it('takes a learner with another directory back as a learner', () => {
     membership = { ...membership, learners: [member('n5', 'was')] }
     connections.set('n5', 'is')
-    await polls(3)
+    polls(2)
     expect(changes).toEqual([{ type: 'addLearner', member: member('n5', 'is') }])
   })
 
-  it('does not add a node that answers at the address of a member but does not dial this node', async () => {
+  it('does not add a node that answers at the address of a member but does not dial this node', () => {
     connections.set('n3', 'new')
     callers.set('n3', undefined)
-    await polls(10)
+    polls(10)
     expect(changes).toEqual([])
   })
 
-  it('does nothing if this node does not lead', async () => {
+  it('does nothing if this node does not lead', () => {
     role = 'follower'
     connections.set('n3', 'new')
-    await polls(10)
+    polls(10)
     expect(changes).toEqual([])
   })
 
@@ -163,57 +154,57 @@ describe('the member replacer', () => {
 
     const notice = [member('n3'), { index: 9, by: 'new' }]
 
-    it('does not add it, notifies it at every poll, and logs that once', async () => {
-      await polls(4)
+    it('does not add it, notifies it at every poll, and logs that once', () => {
+      polls(4)
       expect(changes).toEqual([])
       expect(notices).toEqual(Array(8).fill(notice))
       expect(logged).toEqual(['rejected a member whose data directory was replaced'])
       boot++
-      await polls(2)
+      polls(2)
       expect(logged).toHaveLength(2)
     })
 
-    it('finds it behind a link that does not count, too', async () => {
+    it('finds it behind a link that does not count, too', () => {
       connections.set('n3', 'new')
       callers.set('n3', 'old')
-      await polls(1)
+      polls(1)
       expect(notices).toEqual([notice])
     })
 
-    it('adds a fresh directory even if it has some of the log', async () => {
+    it('adds a fresh directory even if it has some of the log', () => {
       connections.set('n3', 'fresh')
-      await polls(3)
+      polls(2)
       expect(changes).toEqual([{ type: 'addLearner', member: member('n3', 'fresh') }])
       expect(notices).toEqual([])
     })
 
-    it('waits until the change that replaces it is committed', async () => {
+    it('waits until the change that replaces it is committed', () => {
       const before = {
         ...membership,
         voters: ['n1', 'n2', 'n3'].map((id) => member(id)),
         learners: [member('n3', 'new')],
       }
       applied = { membership: before, membershipIndex: 8 }
-      await polls(5)
+      polls(5)
       expect([changes, notices]).toEqual([[], []])
     })
 
-    it('does nothing about a directory that is about to be listed again', async () => {
+    it('does nothing about a directory that is about to be listed again', () => {
       membership = { ...membership, learners: [member('n3')] }
-      await polls(5)
+      polls(5)
       expect(notices).toEqual([])
     })
 
-    it('does nothing on a node that does not lead', async () => {
+    it('does nothing on a node that does not lead', () => {
       role = 'follower'
-      await polls(5)
+      polls(5)
       expect(notices).toEqual([])
     })
 
-    it('does nothing about a node that was removed by its id, since an operator may add it again', async () => {
+    it('does nothing about a node that was removed by its id, since an operator may add it again', () => {
       membership = { ...membership, voters: [member('n1'), member('n2')] }
       applied = { membership, membershipIndex: 10 }
-      await polls(5)
+      polls(5)
       expect([changes, notices]).toEqual([[], []])
     })
   })
@@ -223,15 +214,5 @@ describe('the member replacer', () => {
     expect(fatal).toEqual([])
     replacer.onReplaced({ index: 7, by: 'new' })
     expect(fatal).toEqual([expect.stringContaining("node 'n1' is the directory new now")])
-  })
-
-  it('reports once which members this node has no address of, whether or not it leads', async () => {
-    role = 'follower'
-    membership = { ...membership, learners: [member('n8')] }
-    await polls(3)
-    expect(logged).toEqual(['this node knows no address of some members'])
-    membership = { ...membership, learners: [member('n8'), member('n9')] }
-    await polls(3)
-    expect(logged).toHaveLength(2)
   })
 })

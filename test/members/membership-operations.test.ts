@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MembershipOperations } from '../../node/members/membership-operations.ts'
-import type { ChangeRejection, Membership, MembershipChange } from '../../raft/index.ts'
+import type { ChangeRejection, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { HandClock, rest } from '../checkpointing/support.ts'
 
@@ -35,30 +35,31 @@ class Leader {
     identify: async () => 'it does not answer',
     hasRoomForId: () => true,
     driver: {
-      status: () => ({
-        role: this.role,
-        leader: this.leader,
-        term: this.term,
-        membership: this.applied,
-        peers: [
-          {
-            id: 'n4',
-            incarnation: 'n4-a',
-            role: 'learner',
-            matchIndex: 1,
-            lagEntries: 77,
-            mode: 'probe',
-            isReplicating: false,
-            activeTick: 0,
-            doubt: 0,
-          },
-        ],
-      }),
+      status: () =>
+        ({
+          role: this.role,
+          leader: this.leader,
+          term: this.term,
+          membership: this.applied,
+          peers: [
+            {
+              id: 'n4',
+              incarnation: 'n4-a',
+              role: 'learner',
+              matchIndex: 1,
+              lagEntries: 77,
+              mode: 'probe',
+              isReplicating: false,
+              activeTick: 0,
+              doubt: 0,
+            },
+          ],
+        }) as unknown as RaftStatus,
       changeMembership: (change) => {
         const refusal = this.refusals.shift()
         if (refusal !== undefined) return refusal
         this.changes.push(change)
-        return { index: 9 }
+        return { term: this.term, index: 9 }
       },
       transferLeadership: (to) => {
         this.transfers.push(to)
@@ -109,6 +110,23 @@ describe('operations on the members', () => {
     world.applied = { ...world.applied, learners: [member('n4')] }
     await world.clock.advance(100)
     expect(seen.value).toEqual({ done: true, voters: ['n1', 'n2', 'n3'], learners: ['n4'], leader: 'n1' })
+  })
+
+  it('add no node before the machine version of the previous release is reached', async () => {
+    world.applied = { ...world.applied, machineVersion: MACHINE_VERSION_MIN - 1 }
+    const add = world.operations.run({ what: 'add', id: 'n4', promote: false, timeoutMs: 1 })
+    await expect(add).rejects.toMatchObject({
+      code: 'Precondition',
+      message: expect.stringContaining('has not reached the machine version of the previous release'),
+    })
+    expect(world.changes).toEqual([])
+  })
+
+  it('end their waits when the node has stopped', async () => {
+    const seen = outcomeOf(world.operations.run({ what: 'promote', id: 'n4', timeoutMs: 60_000 }))
+    world.operations.stop()
+    for (let poll = 0; poll < 2; poll++) await world.clock.advance(20)
+    expect(seen.error).toMatchObject({ code: 'Closed', outcome: 'unknown' })
   })
 
   it('add no node whose release lacks the active machine version', async () => {

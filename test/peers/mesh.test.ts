@@ -65,6 +65,7 @@ class Station {
       },
       addresses: { ofUnlisted: () => undefined, trusts: () => false },
       memberRequests: { answer: async () => ({}) },
+      bootstrapGuard: { onPeer: () => {} },
       dataLossGuard: {
         knownBootOf: () => 7,
         onKnownBoot: (from, bootId) => void this.known.push(`${from} ${bootId}`),

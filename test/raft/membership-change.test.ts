@@ -572,3 +572,22 @@ describe('needless elections', () => {
     expect(solo.status.term).toBe(1)
   })
 })
+
+test('Learners that vanish push no final removal out of the list, and a final removal covers all of its id', () => {
+  const cluster = bootstrapped()
+  change(cluster, { type: 'raise', machineVersion: 11 })
+  const pass = (id: string, incarnation: number, more: { reason?: 'vanished' }) => {
+    change(cluster, { type: 'addLearner', member: { ...member(id, incarnation), url: 'u' } })
+    expect(change(cluster, { type: 'remove', id, ...more })).toBe('begun')
+  }
+  const removed = () => cluster.leader!.core.status().membership!.removed!.map(({ id, reason }) => [id, reason])
+  pass('final', 1, { reason: 'vanished' })
+  pass('final', 2, {})
+  for (let i = 0; i < 33; i++) pass(`v${i}`, 1, { reason: 'vanished' })
+  const vanished = Array.from({ length: 32 }, (_, i) => [`v${i + 1}`, 'vanished'])
+  expect(removed()).toEqual([['final', undefined], ['final', undefined], ...vanished])
+  expect(change(cluster, { type: 'remove', id: 'v32', reason: 'vanished' })).toBe('unknownMember')
+  expect(change(cluster, { type: 'remove', id: 'v32' })).toBe('begun')
+  expect(removed().at(-1)).toEqual(['v32', undefined])
+  expect(change(cluster, { type: 'remove', id: 'v32' })).toBe('unknownMember')
+})

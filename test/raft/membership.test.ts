@@ -45,7 +45,7 @@ describe('the bytes of a membership', () => {
     expect(Buffer.from(bytes).toString('hex')).toBe(`${version}${cluster}${voters}${outgoing}${learners}`)
   })
 
-  test('have format 3 only with addresses or removed members, since the previous release cannot read it', () => {
+  test('have format 3 only with addresses or removed members, whose removal is final', () => {
     const plain = { ...of('a'), machineVersion: 10 }
     const learners = [{ id: 'b', incarnation: 'i', url: 'u', joinsAs: 'voter', formerUrls: ['v'] } as const]
     const value = { ...plain, learners, removed: [{ id: 'c', incarnation: 'j' }] }
@@ -58,6 +58,16 @@ describe('the bytes of a membership', () => {
     expect(encodeMembership(plain)[0]).toBe(2)
     expect(Buffer.from(encodeMembership(value)).toString('hex')).toBe(`030a00010063${lists.join('')}`)
     expect(decodeMembership(encodeMembership(value))).toEqual(value)
+  })
+
+  test.each([
+    [{ removed: [{ id: 'c', incarnation: 'j', reason: 'vanished' }] }, '0000' + '010001006301006a0000000001'],
+    [{ learners: [{ id: 'c', incarnation: 'j', joinsAs: 'voterIfNeeded' }] }, '010001006301006a0000030000' + '0000'],
+  ] as const)('have format 4 only with what the previous release cannot read: %j', (more, lists) => {
+    const value = { ...of('a'), machineVersion: 11, ...more }
+    const hex = `040b00010063${'0100' + '010061' + '0300612e31' + '0000000000'}0000${lists}`
+    expect(Buffer.from(encodeMembership(value)).toString('hex')).toBe(hex)
+    expect(decodeMembership(Buffer.from(hex, 'hex'))).toEqual(value)
   })
 
   test('give back what was encoded', async () => {

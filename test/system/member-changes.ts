@@ -73,12 +73,12 @@ export class MemberChanges {
       trace.note('vanish', node.id)
       node.isGone = true
       node.crash(true)
-      await this.#until(() => this.#isRemoved(learner))
+      await this.#until(() => this.#isRemoved(learner, 'anyhow'))
       counts.vanishedMembers++
       node.isGone = false
       node.start()
     }
-    // Other faults may keep the learner away for so long that it is removed too.
+    // Other faults may keep the learner away for so long that it is removed too. That is final before machine version 11.
     for (;;) {
       await this.#until(() => node.core !== undefined)
       const learner = this.#memberOf(node)
@@ -105,7 +105,7 @@ export class MemberChanges {
     })
     await this.#until(() => isOver || node.core !== core)
     return this.#applied().some(({ removed = [] }) =>
-      removed.some(({ incarnation }) => incarnation === member.incarnation),
+      removed.some(({ incarnation, reason }) => incarnation === member.incarnation && reason === undefined),
     )
   }
 
@@ -137,10 +137,11 @@ export class MemberChanges {
   }
 
   /** Whether all other nodes have applied the whole removal, so that none needs the member's vote any more. */
-  #isRemoved({ id, incarnation }: Member): boolean {
+  #isRemoved({ id, incarnation }: Member, how: 'finally' | 'anyhow' = 'finally'): boolean {
     const others = this.#options.nodes.filter((node) => node.id !== id)
     const lacks = ({ removed = [], votersOutgoing }: Membership) =>
-      votersOutgoing.length === 0 && removed.some((each) => each.id === id && each.incarnation === incarnation)
+      votersOutgoing.length === 0 &&
+      removed.some((each) => each.id === id && each.incarnation === incarnation && (how === 'anyhow' || !each.reason))
     return this.#applied(others).filter(lacks).length === others.length
   }
 

@@ -7,7 +7,7 @@
  * It also checks the rules for members that join and leave by themselves (ADR 81).
  */
 import type { NodeConfig } from '../../node/config/config.ts'
-import { isAmong, type Member, type Membership } from '../../raft/base/membership.ts'
+import { isAmong, type Member, type Membership, vanishedMembers } from '../../raft/base/membership.ts'
 import { Violation } from '../simulation/violation.ts'
 import type { Network } from './network.ts'
 import { allowedBy, type Installation } from './program.ts'
@@ -24,6 +24,8 @@ export class MembershipWatch {
   /** The ids that an operator has ever tried to remove, and those that one is removing or adding again now. */
   readonly removedByOperator = new Set<string>()
   readonly operated: string[] = []
+  /** Whether a member of the running cluster can reach one of the founders that have lost their disks. */
+  isFounderReachable = false
   /** When each learner was first added, by incarnation. */
   readonly #addedAtMs = new Map<string, number>()
   readonly #network: Network
@@ -44,6 +46,8 @@ export class MembershipWatch {
     const version = versionOf(now)
     if (before !== undefined) this.#checkChange(leader, before, now)
     else if (join.length > 0) throw new Violation('a node with join bootstraps no cluster', leader.name)
+    else if (this.isFounderReachable)
+      throw new Violation('no second cluster forms while a member can reach a founder', leader.name)
     else this.#checkBootstrap(leader, now)
     const isRaise = version > versionOf(before)
     for (const member of [...now.voters, ...now.learners]) {
@@ -61,7 +65,7 @@ export class MembershipWatch {
     for (const learner of now.learners) {
       if (learner.joinsAs === undefined || isAmong(before.learners, learner)) continue
       if (!this.#addedAtMs.has(learner.incarnation)) this.#addedAtMs.set(learner.incarnation, nowMs)
-      if (isAmong(before.removed ?? [], learner))
+      if (isAmong(before.removed ?? [], learner) && !isAmong(vanishedMembers(before), learner))
         throw new Violation('a removed directory never joins by itself', learner.id)
     }
     for (const learner of before.learners) {

@@ -53,6 +53,8 @@ export const minimumCoverage: Partial<Record<keyof RunCounts, number>> = {
   refusedLeaves: 3,
   moves: 50,
   vanishedMembers: 6,
+  lostFounders: 45,
+  hungLearners: 20,
   installations: 1_200,
   mixedRuns: 200,
   heldRuns: 30,

@@ -170,7 +170,7 @@ const members: readonly Mutation[] = [
   ),
   mutate('leave a new directory a learner for ever', 'a caught-up learner takes the place of the voter that it was', [
     'node/members/member-replacer.ts',
-    "      if (replaces && this.#peer(id)?.incarnation === incarnation) return { type: 'promote', id }\n",
+    "      ...learners.filter(replaces).map(({ id }) => ({ type: 'promote', id }) as const),\n",
     '',
   ]),
 ]
@@ -179,6 +179,21 @@ const members: readonly Mutation[] = [
 const withoutUpgrades: Patch = ['test/system/swarm.ts', 'const upgradeChance = 0.4', 'const upgradeChance = 0']
 
 const joins: readonly Mutation[] = [
+  mutate('let empty founders bootstrap without a wait', 'no second cluster forms while a member can reach a founder', [
+    'node/members/bootstrap-guard.ts',
+    'const WAIT_PEER_TIMEOUTS = 3',
+    'const WAIT_PEER_TIMEOUTS = 0',
+  ]),
+  mutate('let empty founders ignore the members that dial them', 'a node that a member has dialed never bootstraps', [
+    'node/members/bootstrap-guard.ts',
+    'this.#knowsCluster = clusterId !== undefined',
+    'this.#knowsCluster = false',
+  ]),
+  mutate('promote a learner without hearing from it', 'a learner that hangs is not promoted', [
+    'node/members/membership-operations.ts',
+    "change.type === 'remove' || change.type === 'promote'",
+    "change.type === 'remove'",
+  ]),
   mutate(
     'let a node with join bootstrap a cluster',
     'a node with join never founds a cluster',
@@ -235,8 +250,8 @@ const versions: readonly Mutation[] = [
     'a raise leaves no member behind',
     [
       'node/members/machine-upgrade.ts',
-      '      if (allowed === undefined) return undefined\n',
-      '      if (allowed === undefined) continue\n',
+      '[...ids].map((id) => this.#allowedBy(id))',
+      '[...ids].flatMap((id) => this.#allowedBy(id) ?? [])',
     ],
     under({ isolateOne: [800, 600] }),
   ),

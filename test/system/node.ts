@@ -106,6 +106,8 @@ export class SimulatedNode {
   address = FIRST_ADDRESS
   /** How the next process finds the members. Default: its option `cluster` lists all nodes at their first addresses. */
   membership: Pick<BaseNodeOptions, 'cluster' | 'join' | 'advertise' | 'voter'> | undefined
+  /** Whether the next process asks to vote as one of `meshmq start` does by default. */
+  votesIfNeeded = false
   /** While this is true, the machine is gone, and nothing starts the process. */
   isGone = false
   /** Gets the messages that the node logs as warnings. */
@@ -415,6 +417,9 @@ export class SimulatedNode {
       random: draw,
       ...(heap && { heap: new HeapWatch({ clock, logger: state.config.logger, heap, budgetBytes: heap.limitBytes }) }),
       ...(bucket && { openObjectStore: (name: string) => bucket.open(clock, name) }),
+      // A node that never had a disk is part of a new cluster.
+      bootstrapsAtOnce: this.#wipes === 0,
+      votesIfNeeded: this.votesIfNeeded,
       generateNonce: () => random.below(2 ** 20),
       generateClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),

@@ -19,6 +19,7 @@ import { DISTANT_TIME_FACTOR, drawDistance, SERVES_AT_A_DISTANCE, writeAndRead }
 import { drawFeatures, type Features } from './features.ts'
 import type { CheckContext, FinalCheck } from './final-checks/context.ts'
 import { runFinalCheck, runTrial } from './final-checks/index.ts'
+import { type MemberCheckContext, runMemberCheck } from './final-checks/members.ts'
 import { Ledger } from './ledger.ts'
 import { MembershipWatch } from './membership-watch.ts'
 import { Nemesis, type NemesisCounts } from './nemesis/nemesis.ts'
@@ -49,6 +50,9 @@ export interface RunCounts extends NemesisCounts, ServiceCounts, CustomerCounts 
   /** Nodes that have served a write and a read at a steady delay. */
   distantReads: number
   statesCompared: number
+  /** Runs that end with empty founders, and with a learner that hangs before its promotion. */
+  lostFounders: number
+  hungLearners: number
   dials: number
   bytesSent: number
   bytesLost: number
@@ -122,6 +126,7 @@ class Run {
   readonly #workload: Workload
   readonly #side: SideWorkload | undefined
   readonly #random: Random
+  readonly #memberCheck: Omit<MemberCheckContext, keyof CheckContext>
   #healedMs = 0
   #distantReads = 0
   /** The first error of the run. */
@@ -179,6 +184,7 @@ class Run {
       this.#nodes.push(node)
       return node
     }
+    this.#memberCheck = { members, addNode, counts: { lostFounders: 0, hungLearners: 0 } }
     const workloadRandom = random.fork()
     const nemesisRandom = random.fork()
     this.#features = extension?.features ?? drawFeatures(random.fork())
@@ -276,6 +282,7 @@ class Run {
     const { trial } = this.#features
     if (trial !== undefined) await runTrial(trial, context)
     await runFinalCheck(this.#swarm.finalCheck, context)
+    await runMemberCheck(this.#seed, { ...context, ...this.#memberCheck })
   }
 
   /** An upgrade often outlasts the fault phase, and its raise would then meet no fault. */
@@ -469,6 +476,7 @@ class Run {
       distantReads: this.#distantReads,
       statesCompared: this.#oracle.statesCompared,
       ...this.#nemesis.counts,
+      ...this.#memberCheck.counts,
       dials: counts.dials,
       bytesSent: counts.bytes,
       bytesLost: counts.bytesLost,

@@ -61,7 +61,7 @@ export function addCheckCommands(program: Command): void {
     .description('check that the cluster keeps its quorum if one more member fails')
     .option(
       '--spare <n>',
-      'warn if fewer than this many further members may fail (default: 1 if possible)',
+      'warn if fewer than this many further members may fail (default: 1, or 0 for a single node)',
       parseInteger(0),
     )
     .addHelpText('after', example('meshmq check quorum', 'Without a majority the state is critical.'))
@@ -204,7 +204,8 @@ export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   const running = voters.filter(({ status }) => status?.doubt === 0 && status.installing === undefined).length
   const majority = Math.floor(voters.length / 2) + 1
   const spare = running - majority
-  const wanted = wantedSpare ?? Math.min(1, voters.length - majority)
+  // A single node is no cluster that has lost its redundancy.
+  const wanted = wantedSpare ?? Number(view.members.filter(({ role }) => role !== 'none').length > 1)
   const perfData = { voters: [running, '', majority] }
   const text = `${running} of ${voters.length} voters run`
   if (view.seen.leader === undefined || spare < 0)

@@ -28,7 +28,7 @@ export class NodeProcess {
     this.id = id
     this.#child = spawn(process.execPath, [...process.execArgv, process.argv[1]!, ...args], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      env: { ...process.env, [DEV_CHILD_VARIABLE]: '1' },
+      env: { ...process.env, [DEV_CHILD_VARIABLE]: '1', MESHMQ_BOOTSTRAP_AT_ONCE: '1' },
       detached: true,
       windowsHide: true,
     })

@@ -31,7 +31,8 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
     )
     .option('--join <url>', 'a member of a running cluster to join; comma-separated or repeated', collectList)
     .option('--advertise <url>', 'where the other members reach this node (default: as in --cluster, or --listen)')
-    .option('--voter', 'join as a voter, and not only as a learner')
+    .option('--voter', 'join as a voter (default: only while the cluster has fewer than three voters)')
+    .option('--no-voter', 'join as a learner, and stay one')
     .option('--data <dir>', 'data directory, not shared with other nodes; created if missing')
     .option('--config <file>', 'JSON file with the options of startNode; flags take precedence')
     .option(
@@ -117,7 +118,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   try {
     const node = await Node.start<Record<never, never>>(
       { heapBudgetBytes: heapLimitBytes(), ...nodeOptions },
-      { adapters, outlivesRemoval: true },
+      { adapters, outlivesRemoval: true, votesIfNeeded: nodeOptions.voter === undefined },
     )
     // Pretenuring suits the objects of a checkpoint or a backlog. It is turned off only now, and only for Redis's pipelines.
     if ('redis' in node.adapterPorts) disablePretenuring()

@@ -1,0 +1,59 @@
+/**
+ * Keeps founders that have lost their disks from bootstrapping a second cluster (ADR 85). Nothing on an empty disk shows
+ * that a cluster exists, but its members dial the founders again and again.
+ */
+import { type Clock, type Membership, majorityOf } from '../../raft/index.ts'
+import { foundersOf, type NodeConfig } from '../config/config.ts'
+import { peerTimeoutOf } from '../config/peer-timeout.ts'
+import type { PeerIdentity } from '../peers/handshake.ts'
+import type { Mesh } from '../peers/mesh.ts'
+
+/** A member notices a dead connection within two peer timeouts, and dials again within another. */
+const WAIT_PEER_TIMEOUTS = 3
+
+export interface BootstrapGuardOptions {
+  readonly clock: Clock
+  readonly config: NodeConfig
+  readonly mesh: Pick<Mesh, 'connected'>
+  readonly identity: { readonly founded: boolean; markFounded(): Promise<void> }
+  readonly bootstrapsAtOnce?: boolean
+  readonly onFatal: (error: unknown) => void
+}
+
+export class BootstrapGuard {
+  readonly #options: BootstrapGuardOptions
+  #knowsCluster: boolean
+  #waitsUntilMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: BootstrapGuardOptions) {
+    this.#options = options
+    this.#knowsCluster = options.identity.founded
+  }
+
+  get allowsBootstrap(): boolean {
+    return !this.#knowsCluster && this.#options.clock.now() >= this.#waitsUntilMs
+  }
+
+  /** The wait begins when a founder is linked, since whatever kept the founders apart may have hidden the members too. */
+  onPeer({ clusterId, node }: PeerIdentity): void {
+    const { bootstrapsAtOnce, clock, config, identity, mesh, onFatal } = this.#options
+    if (this.#knowsCluster) return
+    this.#knowsCluster = clusterId !== undefined
+    if (this.#knowsCluster) identity.markFounded().catch(onFatal)
+    else if (!bootstrapsAtOnce && Object.hasOwn(config.cluster, node) && !mesh.connected(node))
+      this.#waitsUntilMs = clock.now() + WAIT_PEER_TIMEOUTS * peerTimeoutOf(config)
+  }
+
+  warnings(membership: Membership | undefined): string[] {
+    const founders = foundersOf(this.#options.config)
+    if (founders.length === 0) return []
+    if (membership === undefined) {
+      const advice = 'for a new cluster, stop all members of the old one, and then empty this directory'
+      return this.#knowsCluster ? [`this node knows of a cluster, and waits to be added to it: ${advice}`] : []
+    }
+    const { voters } = membership
+    if (voters.filter(({ id }) => !founders.includes(id)).length < majorityOf(voters.length)) return []
+    const risk = 'they could bootstrap a second cluster if they lost their disks during a partition'
+    return [`the nodes in --cluster are a minority of the voters, and ${risk}: restart them with --join`]
+  }
+}
