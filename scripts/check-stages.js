@@ -78,7 +78,7 @@ function ciStages(seed) {
     { ...installing('celery', tests('celery')), lane: 'beside' },
     installing('node', {
       name: 'oldest-node',
-      command: `${otherNode} run test/redis-keyspace/lua/determinism`,
+      command: `${otherNode} run test/redis-keyspace/lua/determinism test/adapters/kafka/zstd-frames`,
       lane: 'beside',
       hasTests: true,
     }),

@@ -25,6 +25,8 @@ export const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
 const LZ4_MAGIC = 0x184d2204
 /** The largest window that the streaming decoders of Zstandard accept by default. */
 const ZSTD_WINDOW_BYTES_MAX = 2 ** 27
+/** Each frame costs a decoder and a buffer, however small it is. Producers usually write one. */
+const ZSTD_FRAMES_MAX = 4_096
 
 /** The LZ4 library is a native addon. It is loaded on first use, so that nodes without Kafka clients do not need it. */
 let lz4: typeof Lz4 | undefined
@@ -136,18 +138,25 @@ function fromLz4(bytes: Buffer): Buffer {
   return inflated
 }
 
+/** Each frame is decompressed by itself, since Node 26.0 reads only the first one. */
 function fromZstd(bytes: Buffer): Buffer {
-  let bytesMax = 0
+  const parts: Buffer[] = []
+  let leftBytes = INFLATED_BYTES_MAX
   for (const from = new ByteReader(bytes); from.left > 0;) {
-    const frame = readZstdFrame(from)
-    if (frame.windowBytes > ZSTD_WINDOW_BYTES_MAX) throw tooLarge()
-    bytesMax += frame.bytesMax
+    const start = from.at
+    const { bytesMax, windowBytes } = readZstdFrame(from)
+    if (windowBytes > ZSTD_WINDOW_BYTES_MAX) throw tooLarge()
+    if (parts.length === ZSTD_FRAMES_MAX)
+      throw new CompressionError('tooLarge', `the batch has more than ${ZSTD_FRAMES_MAX} Zstandard frames`)
+    const maxOutputLength = Math.max(1, Math.min(bytesMax, leftBytes))
+    try {
+      parts.push(zlib.zstdDecompressSync(bytes.subarray(start, from.at), { maxOutputLength }))
+    } catch (error) {
+      // Assume too much output if the frame's headers allow a size above the limit.
+      throw bytesMax > leftBytes ? tooLarge() : corrupt(error)
+    }
+    leftBytes -= parts.at(-1)!.length
+    if (leftBytes < 0) throw tooLarge()
   }
-  try {
-    return zlib.zstdDecompressSync(bytes, { maxOutputLength: Math.max(1, Math.min(bytesMax, INFLATED_BYTES_MAX)) })
-  } catch (error) {
-    // Assume too much output if the frame headers allow a size above the limit.
-    if (bytesMax > INFLATED_BYTES_MAX) throw tooLarge()
-    throw corrupt(error)
-  }
+  return parts.length === 1 ? parts[0]! : Buffer.concat(parts)
 }
