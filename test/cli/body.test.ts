@@ -64,6 +64,7 @@ describe('the lines of an input', () => {
     ['line feeds', ['a\n\nb\n'], ['a', '', 'b']],
     ['line ends of Windows, and a last line without one', ['a\r\nb'], ['a', 'b']],
     ['lines over several chunks', ['a', 'b\r', '\nc', '\n'], ['ab', 'c']],
+    ['carriage returns', ['a\rb\r', '\r', '', '\n\nc\r'], ['a', 'b', '', '', 'c']],
     ['a byte-order mark', ['\uFEFFa\nb'], ['a', 'b']],
   ])('are found with %s', async (_, chunks, lines) => {
     expect(await linesOf(...chunks.map((chunk) => Buffer.from(chunk)))).toEqual(lines)

@@ -5,10 +5,9 @@ import { invalidText, markedEncoding } from '../../base/text-file.ts'
 import { type Input, tooLarge } from './body.ts'
 
 const LINE_FEED = 0x0a
-const CARRIAGE_RETURN = 0x0d
 
 /**
- * Yields lines without their ends. A line ends with a line feed or, from Windows, a carriage return and a line feed;
+ * Yields lines without their ends. A line ends with a line feed, a carriage return, or both, as in Node's `readline`;
  * the last line needs no end. A byte-order mark is not part of the first line, and lines in UTF-16 are turned into
  * UTF-8. Throws MeshError PayloadTooLarge for a line that no message can hold, and Validation for invalid UTF-16.
  */
@@ -16,19 +15,25 @@ export async function* readLines({ name, stream }: Input): AsyncGenerator<Buffer
   let open: Buffer[] = []
   let openBytes = 0
   let count = 0
+  let isAfterReturn = false
   const take = (): Buffer => {
     const line = Buffer.concat(open)
     open = []
     openBytes = 0
     count += 1
-    return line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line
+    return line
   }
   for await (const chunk of withoutMark(stream, () => `${name}, line ${count + 1}`)) {
-    let start = 0
-    for (let end = chunk.indexOf(LINE_FEED); end !== -1; end = chunk.indexOf(LINE_FEED, start)) {
-      open.push(chunk.subarray(start, end))
+    if (chunk.length === 0) continue
+    // In Latin-1, each byte is one character.
+    const text = chunk.toString('latin1')
+    let start = isAfterReturn && text.startsWith('\n') ? 1 : 0
+    isAfterReturn = text.endsWith('\r')
+    for (const { 0: end, index } of text.matchAll(/\r\n?|\n/g)) {
+      if (index < start) continue
+      open.push(chunk.subarray(start, index))
       yield take()
-      start = end + 1
+      start = index + end.length
     }
     if (start === chunk.length) continue
     open.push(chunk.subarray(start))

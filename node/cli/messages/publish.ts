@@ -67,7 +67,7 @@ const MESSAGE_BYTES = 16 * 1024
 const aboutMessages = `${aboutBodies}
 
 With --lines each line is a message of its own, and is sent at once. The line end
-(LF or CR LF) is not sent. With --json-body blank lines are skipped.`
+(LF, CR LF or CR) is not sent. With --json-body blank lines are skipped.`
 
 export function addPublishCommand(program: Command): void {
   const command = program
