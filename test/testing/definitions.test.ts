@@ -292,7 +292,7 @@ it.each([
     "queues[0].settings.retry.facter (the queue 'a'): there is no such field; did you mean 'factor'?",
   ],
   [
-    { queues: [{ queue: 'a', settings: { ttlMs: '5' } }] },
+    { queues: [{ queue: 'a', settings: { ttlMs: '5 s' } }] },
     "settings.ttlMs (the queue 'a'): must be a whole number, not a string",
   ],
   [{ queues: [{ queue: 'a', settings: { maxAttempts: 0 } }] }, 'queues[0].settings.maxAttempts'],
@@ -306,6 +306,17 @@ it.each([
     code: 'Validation',
     message: expect.stringContaining(text),
   })
+})
+
+it('A quoted number counts as a number, except where a string may stand', async () => {
+  const settings = { ttlMs: '5000', retry: { initialMs: '100', factor: 2, maxMs: '900' } }
+  await admin.importDefinitions({ queues: [{ queue: '7', settings }] } as never)
+  expect((await admin.exportDefinitions()).queues).toContainEqual(
+    expect.objectContaining({
+      queue: '7',
+      settings: expect.objectContaining({ ttlMs: 5000, retry: { initialMs: 100, factor: 2, maxMs: 900 } }),
+    }),
+  )
 })
 
 it("The published schema is the one that validates (renew it with 'meshmq definitions schema')", () => {

@@ -227,19 +227,23 @@ export function definitionsSchema(): string {
 
 /** Throws MeshError Validation, with the path of the field, if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
-  validate(definitions, value, '', '', '')
-  return value as Definitions
+  return validate(definitions, value, '', '', '') as Definitions
 }
 
-/** `owner` names the item that the value belongs to, since an index is hard to find in a long file. */
-function validate(schema: Schema, value: unknown, path: string, field: string, owner: string): void {
+/**
+ * Returns the value with numbers in place of quoted ones, which templates often write. `owner` names the item that the
+ * value belongs to, since an index is hard to find in a long file.
+ */
+function validate(schema: Schema, given: unknown, path: string, field: string, owner: string): unknown {
+  const types = [schema.type].flat()
+  const isQuotedNumber = typeof given === 'string' && /^\s*-?\d+\s*$/.test(given)
+  let value = isQuotedNumber && types.includes('integer') && !types.includes('string') ? Number(given) : given
   const { title, items, properties = {}, additionalProperties, required = [] } = schema
   const name = title !== undefined && isObject(value) && value[required[0]!]
   const about = typeof name === 'string' ? ` (the ${title} '${name}')` : owner
   const invalid = (problem: string, at = path) =>
     new MeshError('Validation', `${at || 'the definitions'}${about}: ${problem}`)
   const pathTo = (child: string) => (path === '' ? child : `${path}.${child}`)
-  const types = [schema.type].flat()
   const type = typeOf(value)
   if (!types.includes(type as JsonType)) {
     const expected = types.filter((each) => each !== 'null').map((each) => typeNames[each])
@@ -247,18 +251,18 @@ function validate(schema: Schema, value: unknown, path: string, field: string, o
   }
   if (schema.enum?.includes(value as string) === false)
     throw invalid(`must be one of ${schema.enum.filter(Boolean).join(', ')}`)
-  if (items && Array.isArray(value)) {
-    for (const [index, item] of value.entries()) validate(items, item, `${path}[${index}]`, field, about)
-  }
+  if (items && Array.isArray(value))
+    value = Array.from(value, (item, index) => validate(items, item, `${path}[${index}]`, field, about))
   if (isObject(value)) {
-    for (const [child, given] of Object.entries(defined(value))) {
+    const entries = Object.entries(defined(value)).map(([child, each]) => {
       const known = Object.hasOwn(properties, child) ? properties[child] : additionalProperties
       if (!known) throw invalid(`there is no such field; ${suggestionFor(child, schema)}`, pathTo(child))
       // The keys of a map stay out of the path, since one may be a secret that was put there by mistake.
-      validate(known, given, additionalProperties ? path : pathTo(child), child, about)
-    }
-    const missing = required.find((each) => value[each] === undefined)
+      return [child, validate(known, each, additionalProperties ? path : pathTo(child), child, about)] as const
+    })
+    const missing = required.find((each) => !entries.some(([child]) => child === each))
     if (missing !== undefined) throw invalid('is missing', pathTo(missing))
+    value = Object.fromEntries(entries)
   }
   let problem: unknown
   try {
@@ -268,6 +272,7 @@ function validate(schema: Schema, value: unknown, path: string, field: string, o
     problem = error.message
   }
   if (typeof problem === 'string') throw invalid(problem)
+  return value
 }
 
 function typeOf(value: unknown): string {
