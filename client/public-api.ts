@@ -103,6 +103,7 @@ export type {
 export type { QueueFigures, QueueStats, RedriveStats } from '../wire/model/queue-stats.ts'
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type {
+  CustomerUsage,
   IdentityQuota,
   Quota,
   QuotaChanges,

@@ -1,5 +1,5 @@
 /** One user: permissions, credentials and quotas, and the administrator's actions. */
-import type { UserChanges, UserInfo } from '../../client/browser.ts'
+import type { CustomerUsage, UserChanges, UserInfo } from '../../client/browser.ts'
 import { isSizeQuota } from '../../wire/model/quotas.ts'
 import { bytes, count, exactBytes } from '../format.ts'
 import type { PageProps } from '../page.ts'
@@ -182,7 +182,33 @@ function Locations({ user }: { readonly user: string }) {
           ))}
         </tbody>
       </table>
+      {value?.customers !== undefined && <Customers customers={value.customers} />}
     </section>
+  )
+}
+
+function Customers({ customers }: { readonly customers: readonly CustomerUsage[] }) {
+  return (
+    <>
+      <h2>Customers that use most</h2>
+      <table class="list">
+        <tbody>
+          {customers.map(({ principal, quota, used, share }) => {
+            const format = isSizeQuota(quota) ? bytes : count
+            return (
+              <tr key={`${quota} ${principal}`}>
+                <td>{quotaLabels[quota]}</td>
+                <td class="name">{principal}</td>
+                <td class="number">
+                  {format(used)}
+                  {share !== undefined && ` of its share of ${format(share)}`}
+                </td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </table>
+    </>
   )
 }
 

@@ -10,7 +10,8 @@ import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'
 import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
 import { type MemoryStatus, memoryLevels } from '../../wire/model/management/memory.ts'
-import type { QuotaInUse } from '../../wire/model/quotas.ts'
+import { userNameOf } from '../../wire/model/permissions/principal.ts'
+import type { CustomerUsage, QuotaInUse } from '../../wire/model/quotas.ts'
 import { systemClock } from '../base/clock.ts'
 import { snakeCase } from '../base/option-names.ts'
 import { nextTurn } from '../base/time-slice.ts'
@@ -124,6 +125,7 @@ export class NodeMetrics {
       if (state.results !== undefined) addResults(scrape, state.results)
       if (state.limits !== undefined) addLimits(scrape, state.limits)
       if (state.quotas !== undefined) addQuotas(scrape, state.quotas)
+      if (state.largestCustomers !== undefined) addShares(scrape, state.largestCustomers)
       if (state.redis !== undefined) addRedisUsage(scrape, state.redis, queueSeriesMax)
       addFailingScripts(scrape, state.failingScripts ?? [])
       if (state.lastBackupMs !== undefined) {
@@ -210,6 +212,13 @@ function addQuotas(registry: Registry, quotas: readonly QuotaInUse[]): void {
     quotas.map((each): Sample => [{ user: each.user, quota: each.quota }, each[field]])
   addGauges(registry, 'meshmq_user_quota', 'Quotas that are set for users', samples('limit'))
   addGauges(registry, 'meshmq_user_quota_used', 'Present use of each quota that is set', samples('used'))
+}
+
+function addShares(registry: Registry, customers: readonly Required<CustomerUsage>[]): void {
+  const samples = (field: 'share' | 'used') =>
+    customers.map((each): Sample => [{ user: userNameOf(each.principal), quota: each.quota }, each[field]])
+  addGauges(registry, 'meshmq_user_share', 'Share of the customer that has most of a quota', samples('share'))
+  addGauges(registry, 'meshmq_user_share_used', 'Present use of the customer that has most of a quota', samples('used'))
 }
 
 function addSchedules(registry: Registry, { count, paused, problems }: ScheduleMetrics): void {

@@ -11,7 +11,7 @@ import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { FailingScript } from '../../wire/model/management/problems.ts'
 import type { RequestMetrics } from '../../wire/model/management/request-counts.ts'
-import type { QuotaInUse } from '../../wire/model/quotas.ts'
+import type { CustomerUsage, QuotaInUse } from '../../wire/model/quotas.ts'
 import type { StoredValue } from '../../wire/model/stream.ts'
 import type { AdapterStatus, NodeStatus } from '../base/node-status.ts'
 import type { Totals } from '../machine/index.ts'
@@ -213,6 +213,8 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly redis?: RedisUsage
   bullmqQueues?(): Promise<readonly BullmqQueue[]>
   readonly quotas?: readonly QuotaInUse[]
+  /** For each user and quota, the customer that has most of it. */
+  readonly largestCustomers?: readonly Required<CustomerUsage>[]
 }
 
 export interface MetricsSnapshot {

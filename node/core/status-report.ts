@@ -525,6 +525,7 @@ function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMe
     lastBackupMs: machine.lastBackupMs,
     redis: machine.redisUsage(),
     quotas: machine.users.quotas(),
+    largestCustomers: machine.usage.largestCustomers(1),
   }
 }
 

@@ -7,7 +7,7 @@
  */
 import { NO_HEADERS } from '../../wire/message/header-text.ts'
 import { clusterLimits } from '../../wire/model/cluster-limits.ts'
-import type { Tally } from './base/tally.ts'
+import type { UserTally } from './base/tally.ts'
 import { TopicTrie } from './matchers/topic-trie.ts'
 import { createState } from './protocols.ts'
 import { Exchange, ownerOf } from './state/exchanges.ts'
@@ -113,7 +113,8 @@ export class DefinitionsCopy {
     copy.streamTotals.partitions = live.streamTotals.partitions
     Object.assign(copy.usage.cluster, live.usage.cluster)
     const totals = talliesOf(copy)
-    for (const [i, tally] of talliesOf(live).entries()) for (const [name, count] of tally) totals[i]!.add(name, count)
+    for (const [i, tally] of talliesOf(live).entries()) totals[i]!.addAll(tally)
+    copy.usage.allowances = live.usage.allowances
     for (const [name, value] of live.limits) copy.limits.set(name, value)
     copy.overrides.replaceAll([...live.overrides])
     for (const policy of live.policies.all()) copy.policies.set(policy)
@@ -238,7 +239,7 @@ export class DefinitionsCopy {
 }
 
 /** The counters by user to which queues, streams and their bindings add. */
-function talliesOf({ users, usage, exchanges }: State): Tally[] {
+function talliesOf({ users, usage, exchanges }: State): UserTally[] {
   const { keys, storeBytes, partitions, streamBindings, topicBindings } = usage
   const ofQueues = [users.queues, users.protocolBytes, topicBindings, exchanges.bindingsByOwner]
   return [...ofQueues, keys, storeBytes, partitions, streamBindings]

@@ -60,6 +60,7 @@ import { definitionsOf } from './queries/definitions.ts'
 import { redisUsageOf } from './queries/redis-usage.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
+import { grantAllowances } from './state/shares.ts'
 import type { State, Totals } from './state/state.ts'
 import { BucketView } from './views/bucket.ts'
 import { HealthView } from './views/health.ts'
@@ -212,6 +213,7 @@ export class Machine {
     if (state.rules.resumesFlows && !previous.resumesFlows) reopenReturnedJobs(state)
     if (state.rules.hasResidentKeys && !previous.hasResidentKeys) raiseDefaultLimits(state)
     if (state.rules.sparesOtherProtocols && !previous.sparesOtherProtocols) restrictExistingPolicies(state)
+    if (state.rules.widensShares && !previous.widensShares) grantAllowances(state)
     if (state.rules.hasPlaceholders && !previous.hasPlaceholders) state.users.escapeStoredBraces()
     // Earlier versions have not recorded a restore. So any log that is long enough counts as restored.
     if (state.rules.recordsRestores && !previous.recordsRestores && state.appliedIndex >= RESTORED_INDEX_MIN)

@@ -7,8 +7,8 @@ import { clusterLimits } from '../../wire/model/cluster-limits.ts'
 import type { MemoryShare } from '../../wire/model/management/memory.ts'
 import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import type { Quota } from '../../wire/model/quotas.ts'
-import { residentGroupsOf, usageOf } from './state/quotas.ts'
 import { keyDirectoryOf, type Queue, type State, type Stream } from './state/state.ts'
+import { residentGroupsOf, usageOf } from './state/usage/counters.ts'
 
 const { committedOffsets, dedupIds, flowJobs, partitions, producers, queues, redisPendingEntries, storeKeys } =
   clusterLimits

@@ -148,9 +148,9 @@ export function createState(): State {
       redisGroups: (user) => redis.byCreator.get(userNameOf(user))?.groups ?? 0,
       redisConsumers: (user) => redis.byCreator.get(userNameOf(user))?.consumers ?? 0,
       redisPendingEntries: (user) => redis.byCreator.get(userNameOf(user))?.pending ?? 0,
-      committedOffsets: (user) => kafka.consumerGroups.offsetsByUser.of(user),
-      groupMembers: (user) => kafka.consumerGroups.membersByUser.of(user),
-      producers: (user) => kafka.producers.rowsByUser.of(user),
+      committedOffsets: () => kafka.consumerGroups.offsetsByUser,
+      groupMembers: () => kafka.consumerGroups.membersByUser,
+      producers: () => kafka.producers.rowsByUser,
     },
     nameConflict: residentNameConflict,
     afterCreation(state, created) {

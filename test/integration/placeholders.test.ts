@@ -216,6 +216,24 @@ it.each([{ queuedMessages: 10 }, { diskBytes: 10 * 80 }])(
   },
 )
 
+it("shows a customer's share in the SDK, the CLI and the metrics", async () => {
+  const { mesh, root, ann, bob } = await start()
+  await root.admin.setUser('customer', { quotas: { queuedMessages: 10 } })
+  for (const customer of [bob, ann, ann]) await orders(customer).send(1)
+  const ofBob = { principal: 'customer sub=bob', quota: 'queuedMessages', used: 1 }
+  expect((await bob.usage()).customers).toEqual([ofBob])
+  expect((await root.usage({ user: 'customer' })).customers).toEqual([
+    { ...ofBob, principal: 'customer sub=ann', used: 2, share: 5 },
+    { ...ofBob, share: 4 },
+  ])
+  const { stdout } = await runCli(['usage', 'customer', '-s', mesh.url('n1'), '--token', 'master'])
+  expect(stdout).toMatch(/^customer sub=ann +queuedMessages +2 +5$/m)
+  const headers = { authorization: 'Bearer master' }
+  const metrics = await (await fetch(`http://127.0.0.1:${mesh.node('n1').port}/metrics`, { headers })).text()
+  expect(metrics).toContain('meshmq_user_share{user="customer",quota="queuedMessages"} 5')
+  expect(metrics).toContain('meshmq_user_share_used{user="customer",quota="queuedMessages"} 2')
+})
+
 it('gives a customer only schedules of its own, within its rates', async () => {
   const { root, ann, bob } = await start()
   const every = (client: Client, id: string, everyMs: number, more = {}) =>

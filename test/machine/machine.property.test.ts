@@ -50,7 +50,13 @@ it('The state that is added for the adapters fills all their sections', () => {
   machine.raise(MACHINE_VERSION)
   const added = withAdapters(restart(bytesOf(machine.checkpoint())))
   const names = Object.keys(residentSections) as (keyof typeof Section)[]
-  const rare = [Section.lastBackup, Section.protectedPatterns, Section.userTrustRules, Section.senders]
+  const rare = [
+    Section.lastBackup,
+    Section.protectedPatterns,
+    Section.userTrustRules,
+    Section.senders,
+    Section.allowances,
+  ]
   const wanted = [...ADAPTER_SECTIONS, ...rare, ...names.map((name) => Section[name])]
   const withAlarm = new Set([...added.sections, ...withMemoryAlarm(added).sections])
   for (const sections of [withAlarm, overload(added).sections])

@@ -110,6 +110,18 @@ export interface QuotaInUse {
   readonly used: number
 }
 
+/** What one customer, which is a principal with claims, has of a quota of its user. */
+export interface CustomerUsage {
+  /** The user's name and the values of the claims, such as `customer sub=ann`. */
+  readonly principal: string
+  /** The name of the quota. */
+  readonly quota: Quota
+  /** How much counts for this customer. */
+  readonly used: number
+  /** The most that it may have now. It depends on what the others have, so it is absent if the caller may not see that. */
+  readonly share?: number
+}
+
 /** A queue, stream or other place that holds a user's messages, with its usage of the user's quotas. */
 export interface UsageLocation {
   /**
@@ -137,6 +149,11 @@ export interface UserUsage {
   readonly quotas: readonly { readonly quota: Quota; readonly limit: number; readonly used: number }[]
   /** The quotas that are set for each identity of the user. Absent if there are none. */
   readonly identityQuotas?: readonly { readonly quota: IdentityQuota; readonly limit: number }[]
+  /**
+   * For each quota, the five customers that have most of it. Without the permission `observe`, a caller sees only
+   * itself. Absent if there are none.
+   */
+  readonly customers?: readonly CustomerUsage[]
   /** Where the user's messages are, the most bytes first. */
   readonly locations: readonly UsageLocation[]
 }
@@ -156,6 +173,12 @@ export function exceededQuota(user: string, quota: Quota | IdentityQuota, limit:
 export function exceededShare(principal: string, quota: Quota, limit: number): string {
   const share = `half of what others leave of the quota of ${limit} for ${allQuotaNouns[quota]}`
   return `the user '${principal}' would exceed its share, which is ${share}`
+}
+
+export function deadLetterAdvice(count: number): string {
+  const letters =
+    count === 1 ? 'one dead letter, which counts until it is' : `${count} dead letters, which count until they are`
+  return `; it has ${letters} consumed or deleted`
 }
 
 /** Advice that is appended to the errors of the quotas `diskBytes` and `queuedMessages`, since machine version 7. */

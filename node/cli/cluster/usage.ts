@@ -1,7 +1,13 @@
 /** `meshmq usage`: shows a user's quotas, and the queues and streams that hold its messages. */
 import type { Command } from 'commander'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
-import { isSizeQuota, type UsageLocation, type UserQuotas, type UserUsage } from '../../../wire/model/quotas.ts'
+import {
+  type CustomerUsage,
+  isSizeQuota,
+  type UsageLocation,
+  type UserQuotas,
+  type UserUsage,
+} from '../../../wire/model/quotas.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { approximateSize } from '../io/size.ts'
@@ -20,8 +26,12 @@ async function showUsage(user: string | undefined, options: SessionOptions & { r
   const usage = await withClient(options, (client) => client.usage({ user }))
   if (options.json) return printJson(usage)
   const quotas = [...usage.quotas, ...(usage.identityQuotas ?? [])]
-  if (quotas.length === 0) await printLine(`the user '${usage.user}' has no quotas`)
+  if (quotas.length === 0) await printLine(`the user '${usage.user}' has no quotas that this login may see`)
   else await printTable(['QUOTA', 'USED', 'LIMIT'], quotas.map(quotaRow))
+  if (usage.customers !== undefined) {
+    await printLine('')
+    await printTable(['CUSTOMER', 'QUOTA', 'USED', 'SHARE'], usage.customers.map(customerRow))
+  }
   if (usage.locations.length === 0) return
   await printLine('')
   await printTable(['KIND', 'NAME', 'BYTES', 'QUEUED'], usage.locations.map(locationRow))
@@ -31,6 +41,11 @@ async function showUsage(user: string | undefined, options: SessionOptions & { r
 function quotaRow({ quota, used, limit }: { quota: keyof UserQuotas; used?: number; limit: number }): string[] {
   const format = isSizeQuota(quota) ? approximateSize : String
   return [quota, used === undefined ? '-' : format(used), format(limit)]
+}
+
+function customerRow({ principal, quota, used, share }: CustomerUsage): string[] {
+  const format = isSizeQuota(quota) ? approximateSize : String
+  return [principal, quota, format(used), share === undefined ? '-' : format(share)]
 }
 
 function locationRow(location: UsageLocation): string[] {

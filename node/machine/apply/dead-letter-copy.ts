@@ -9,7 +9,7 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { keepInDefaultQueue } from '../delivery/dead-letters.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
-import { storeInStreams } from '../delivery/streams.ts'
+import { appendRange, partitionFor, rangesOf } from '../delivery/streams.ts'
 import type { Backfill } from '../entry/backfill-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
@@ -26,13 +26,15 @@ export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, c
   const { orderIndex, orderNumber } = waiting.messages.first!
   if (backfill.from !== orderIndex || backfill.next !== orderNumber) return
   const range = state.streamDeadLetters.take(backfill.queue)
-  const streams = [waiting.stream]
+  const { stream } = waiting
   context.effects.push({ type: 'backfillDue', queue: backfill.queue })
   const isRefused =
     copy === undefined ||
-    KeyWrites.forDeadLetter(state).reserve({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
+    KeyWrites.forDeadLetter(state).reserve({ queues: [], streams: [stream], cost: 0 }, copy, 0, undefined, false)
   if (isRefused) return keepInDefaultQueue(context, range)
-  state.usage.quotaOwner = quotaOwnerOf(state, range.metadata?.usage?.quotaOwner)
-  storeInStreams(context, streams, copy, 0, 1, undefined, undefined)
+  const usage = range.metadata?.usage
+  state.usage.quotaOwner = usage?.bytes ? quotaOwnerOf(state, usage.quotaOwner) : undefined
+  const [logged] = rangesOf(context, copy, 0, 1, true)
+  appendRange(context, stream, partitionFor(stream, copy, 0), logged!, { isDeadLetter: true })
   state.usage.quotaOwner = undefined
 }

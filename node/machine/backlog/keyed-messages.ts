@@ -5,6 +5,8 @@
  * A key may have a second list for its moved-back messages. The list with the older first message is the key's *front*
  * list. Keys are sorted in round-robin order and by age, and in both orders the front list represents its key.
  *
+ * The keys that one customer has brought into use share a turn (keys/turn-order.ts).
+ *
  * SQS receives that ignore the order of keys use a separate round robin, and an index of all moved-back messages.
  */
 
@@ -19,6 +21,7 @@ import { KeyOrder } from './keys/key-order.ts'
 import { KeyedSnapshot, KeysSnapshot } from './keys/key-snapshots.ts'
 import { KeyInteger, KeyNumber, type KeyQueue, KeyTable, positionsIn } from './keys/key-table.ts'
 import { MessagePool } from './keys/message-pool.ts'
+import { type Customer, TurnOrder } from './keys/turn-order.ts'
 import type { MessageMetadata } from './message-metadata.ts'
 import { byOrder, type MessageRange, partOf } from './order-key.ts'
 import { type Found, messageIn, rangesAround } from './single-message.ts'
@@ -69,9 +72,12 @@ export class KeyedMessages {
    */
   readonly #batched = new Map<KeyQueue, MessageRange[]>()
   /** The keys that have a deliverable message, in round-robin order. */
-  readonly #turns = new KeyOrder(this.#rows, KeyNumber.turnOrder, (a, b) => this.isBefore(a, b))
+  readonly #turns = this.#turnOrder((isBefore) => new KeyOrder(this.#rows, KeyNumber.turnOrder, isBefore))
+  /** The customers by their principals, and by the keys whose first message they have sent. */
+  readonly #customers = new Map<string, Customer>()
+  readonly #customersByKey = new Map<KeyQueue, Customer>()
   /** The keys that can give a message to an SQS receive that ignores the order of keys, in round-robin order. */
-  #unordered: KeyOrder | undefined
+  #unordered: TurnOrder | undefined
   /** The keys that have ready messages and are not busy, by the age of their first messages. */
   #idleByAge: KeyOrder | undefined
   /**
@@ -83,7 +89,7 @@ export class KeyedMessages {
    * The keys that have a requeued message ready for redelivery, although SQS receives still hold later messages of the
    * key (see `#hasRetry`). The heap is in round-robin order.
    */
-  readonly #retries = new Heap(positionsIn(this.#rows, KeyNumber.retrySlot), (a, b) => this.isBefore(a, b))
+  readonly #retries = this.#turnOrder((isBefore) => new Heap(positionsIn(this.#rows, KeyNumber.retrySlot), isBefore))
   /** The keys that have a rate limiter, ordered by the time at which the limiter must be checked next. */
   readonly #checks = new Heap(positionsIn(this.#rows, KeyNumber.checkSlot), (a, b) => {
     const [aMs, bMs] = [this.#limiters.get(a)!.checkMs, this.#limiters.get(b)!.checkMs]
@@ -170,7 +176,7 @@ export class KeyedMessages {
   }
 
   #sortKeys(): void {
-    this.#unordered = new KeyOrder(this.#rows, KeyNumber.unorderedOrder, (a, b) => this.isBefore(a, b))
+    this.#unordered = this.#turnOrder((isBefore) => new KeyOrder(this.#rows, KeyNumber.unorderedOrder, isBefore))
     this.#idleByAge = new KeyOrder(this.#rows, KeyNumber.idleOrder, (a, b) => this.#compareHeads(a, b) < 0)
     for (let owner = this.#keys.oldest; owner !== 0; owner = this.#newer(owner)) this.#sort(owner, this.#frontOf(owner))
   }
@@ -210,7 +216,14 @@ export class KeyedMessages {
     return this.#pool.priorityAt(this.#firstRowOf(keyQueue))
   }
 
+  /** The key's position in the round robin. That of a customer's key is not before the customer's. */
   turnOf(keyQueue: KeyQueue): number {
+    const own = this.#ownTurnOf(keyQueue)
+    const customer = own === 0 ? undefined : this.#customerOf(keyQueue)
+    return customer === undefined ? own : Math.max(own, customer.turn)
+  }
+
+  #ownTurnOf(keyQueue: KeyQueue): number {
     return this.#rows.number(this.#ownerOf(keyQueue), KeyNumber.turn)
   }
 
@@ -219,15 +232,61 @@ export class KeyedMessages {
     return (this.priorityOf(b) - this.priorityOf(a) || this.turnOf(a) - this.turnOf(b) || this.#compareHeads(a, b)) < 0
   }
 
+  #turnOrder(createSet: (isBefore: (a: KeyQueue, b: KeyQueue) => boolean) => KeyOrder | Heap<KeyQueue>): TurnOrder {
+    const byOwnTurn = (a: KeyQueue, b: KeyQueue) =>
+      (this.priorityOf(b) - this.priorityOf(a) || this.#ownTurnOf(a) - this.#ownTurnOf(b) || this.#compareHeads(a, b)) <
+      0
+    return new TurnOrder(
+      () => createSet(byOwnTurn),
+      (a, b) => this.isBefore(a, b),
+    )
+  }
+
+  #customerOf(keyQueue: KeyQueue): Customer | undefined {
+    return this.#customersByKey.size === 0 ? undefined : this.#customersByKey.get(this.#ownerOf(keyQueue))
+  }
+
+  /** Lets the key share the turn of this customer, or of none. The key must have no ready messages. */
+  #setCustomer(owner: KeyQueue, principal: string | undefined, turn = 0): void {
+    const previous = this.#customerOf(owner)
+    if (previous !== undefined) {
+      this.#customersByKey.delete(owner)
+      if (--previous.keys === 0) this.#customers.delete(previous.principal)
+    }
+    if (principal === undefined) return
+    const customer = this.#customers.getOrInsert(principal, { principal, turn, keys: 0 })
+    customer.keys++
+    this.#customersByKey.set(owner, customer)
+  }
+
+  /** Iterates over the keys for a checkpoint, and yields undefined for those of no customer. */
+  *customerKeys(): Generator<{ key: string; customer: string; turn: number } | undefined> {
+    if (this.#customers.size === 0) return
+    for (let owner = this.#keys.oldest; owner !== 0; owner = this.#newer(owner)) {
+      const customer = this.#customerOf(owner)
+      yield customer && { key: this.#keys.keyOf(owner), customer: customer.principal, turn: customer.turn }
+    }
+  }
+
+  /** Call it before the key's messages are restored. Returns false if the key is not in use. */
+  restoreCustomer(key: string, principal: string, turn: number): boolean {
+    const owner = this.#keys.get(key)
+    if (owner !== undefined) this.#setCustomer(owner, principal, turn)
+    return owner !== undefined
+  }
+
   /**
    * Adds messages behind those of the same key. If the key had neither ready nor busy messages, `turn` becomes its
    * position in the round robin.
    */
   append(range: MessageRange, turn: number): void {
-    const key = range.metadata!.key!
-    const owner = this.#keys.get(key) ?? this.addKey(key, turn)
+    const { key, usage } = range.metadata!
+    const owner = this.#keys.get(key!) ?? this.addKey(key!, turn)
     const isUnused = this.#lengthOf(owner) === 0 && this.#movedBackOf(owner) === 0 && this.#busyOf(owner) === 0
-    if (isUnused) this.#rows.setNumber(owner, KeyNumber.turn, turn)
+    if (isUnused) {
+      this.#rows.setNumber(owner, KeyNumber.turn, turn)
+      this.#setCustomer(owner, usage?.isOfCustomer ? usage.quotaOwner : undefined)
+    }
     this.#insert(owner, range, this.#lastRowOf(owner))
     this.#changed(owner)
   }
@@ -321,6 +380,11 @@ export class KeyedMessages {
   #countTaken(owner: KeyQueue, turn: number, nowMs: number): void {
     const { rate } = this.#rule
     this.#setTurn(owner, turn)
+    const customer = this.#customerOf(owner)
+    if (customer !== undefined) {
+      customer.turn = turn
+      for (const order of [this.#turns, this.#retries, this.#unordered]) order?.reorder(customer)
+    }
     this.#addBusy(owner, 1)
     if (rate === undefined) return
     const limiter = this.#limiterOf(owner) ?? new RateLimiter()
@@ -458,7 +522,9 @@ export class KeyedMessages {
       const busy = this.#busyOf(owner)
       const limiter = this.#limiterOf(owner)
       if (busy === 0 && limiter === undefined) continue
-      const kept = cleared.addKey(this.#keys.keyOf(owner), this.turnOf(owner), limiter)
+      const kept = cleared.addKey(this.#keys.keyOf(owner), this.#ownTurnOf(owner), limiter)
+      const customer = this.#customerOf(owner)
+      cleared.#setCustomer(kept, customer?.principal, customer?.turn)
       cleared.#addBusy(kept, busy)
       if (this.#batched.has(owner)) cleared.#batched.set(kept, this.#batched.get(owner)!)
     }
@@ -614,12 +680,13 @@ export class KeyedMessages {
 
   /** Removes a key's lists from the sorted sets before its turn or first message changes. `#changed` adds them back. */
   #unsort(owner: KeyQueue): void {
+    const customer = this.#customerOf(owner)
     for (let list = owner; list !== 0; list = this.#movedBackOf(list)) {
-      this.#turns.remove(list)
-      this.#retries.remove(list)
+      this.#turns.set(list, customer, false)
+      this.#retries.set(list, customer, false)
       this.#idleByAge?.remove(list)
     }
-    this.#unordered?.remove(owner)
+    this.#unordered?.set(owner, customer, false)
   }
 
   /** Call this after a key has changed. Updates the sorted sets of keys, and deletes the key if it is unused. */
@@ -635,19 +702,20 @@ export class KeyedMessages {
     const limiter = this.#limiterOf(owner)
     const isReady = this.#lengthOf(front) > 0 && limiter?.isThrottled !== true
     const isFree = busy < concurrency && isReady
-    if (isReady && !isFree && this.#hasRetry(owner, front)) this.#retries.put(front)
-    else this.#retries.remove(front)
-    this.#turns.set(front, isFree)
+    const customer = this.#customerOf(owner)
+    this.#retries.set(front, customer, isReady && !isFree && this.#hasRetry(owner, front))
+    this.#turns.set(front, customer, isFree)
     if (this.#unordered !== undefined) this.#sort(owner, front)
     if (this.#lengthOf(front) > 0 || busy > 0 || limiter !== undefined) return
     if (this.#batched.size > 0) this.#batched.delete(owner)
+    if (customer !== undefined) this.#setCustomer(owner, undefined)
     this.#keys.delete(owner)
   }
 
   #sort(owner: KeyQueue, front: KeyQueue): void {
     const busy = this.#busyOf(owner)
     this.#idleByAge!.set(front, this.#lengthOf(front) > 0 && busy === 0)
-    this.#unordered!.set(owner, this.#lengthOf(owner) > 0 && busy < UNORDERED_CONCURRENCY)
+    this.#unordered!.set(owner, this.#customerOf(owner), this.#lengthOf(owner) > 0 && busy < UNORDERED_CONCURRENCY)
   }
 
   /**

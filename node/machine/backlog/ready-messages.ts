@@ -339,7 +339,7 @@ export class ReadyMessages {
     const usage = range.metadata?.usage
     if (usage === undefined) return range
     this.#usage ??= new BacklogUsage(usage)
-    this.#usage[part].add(usage, change * range.count)
+    this.#usage[part].add(range.metadata!, change * range.count)
     return range
   }
 

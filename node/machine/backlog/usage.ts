@@ -1,6 +1,8 @@
 /** Sums the usage of the messages in one backlog, so that a purge can release them without visiting the messages. */
-import type { MessageUsage } from '../base/message-usage.ts'
-import { Subtotal } from '../base/tally.ts'
+import { hasClaims } from '../../../wire/model/permissions/principal.ts'
+import type { MessageUsage, UsageTotals } from '../base/message-usage.ts'
+import { Subtotal, type Tally } from '../base/tally.ts'
+import type { MessageMetadata } from './message-metadata.ts'
 import type { MessageRange } from './order-key.ts'
 
 /** What one quota owner's messages count toward `diskBytes` and `queuedMessages`. */
@@ -11,31 +13,34 @@ export interface OwnerUsage {
 
 /** The bytes and the number of each quota owner's messages in one list. */
 export class UsageSubtotal {
-  readonly #bytes: Subtotal
-  readonly #messages: Subtotal
+  readonly #sums: UsageTotals<Subtotal>
 
-  constructor({ total, messages }: MessageUsage) {
-    this.#bytes = new Subtotal(total)
-    this.#messages = new Subtotal(messages)
+  constructor({ totals: { diskBytes, queuedMessages, deadLetters } }: MessageUsage) {
+    this.#sums = {
+      diskBytes: new Subtotal(diskBytes),
+      queuedMessages: new Subtotal(queuedMessages),
+      deadLetters: new Subtotal(deadLetters),
+    }
   }
 
   /** The number of principals toward whose quotas the backlog's messages count. */
   get size(): number {
-    return this.#bytes.size
+    return this.#sums.diskBytes.size
   }
 
   of(quotaOwner: string): OwnerUsage {
-    return { bytes: this.#bytes.of(quotaOwner), messages: this.#messages.of(quotaOwner) }
+    return { bytes: this.#sums.diskBytes.of(quotaOwner), messages: this.#sums.queuedMessages.of(quotaOwner) }
   }
 
-  add({ quotaOwner, bytes }: MessageUsage, count: number): void {
-    this.#bytes.add(quotaOwner, count * bytes)
-    this.#messages.add(quotaOwner, count)
+  /** The metadata must have a usage. */
+  add(metadata: MessageMetadata, count: number): void {
+    addUsage(this.#sums, metadata, count)
   }
 
   clear(): void {
-    this.#bytes.clear()
-    this.#messages.clear()
+    this.#sums.diskBytes.clear()
+    this.#sums.queuedMessages.clear()
+    this.#sums.deadLetters.clear()
   }
 }
 
@@ -52,7 +57,18 @@ export class BacklogUsage {
 
 /** Use it for messages that are not in a backlog. */
 export function countUsage({ metadata, count }: Pick<MessageRange, 'metadata' | 'count'>, change: 1 | -1): void {
-  const usage = metadata?.usage
-  usage?.total.add(usage.quotaOwner, change * count * usage.bytes)
-  usage?.messages.add(usage.quotaOwner, change * count)
+  if (metadata?.usage !== undefined) addUsage(metadata.usage.totals, metadata, change * count)
+}
+
+/** Whether a message that has a usage counts toward `queuedMessages`. */
+export function countsAsQueued({ usage, isDead }: MessageMetadata): boolean {
+  return usage!.bytes > 0 && !(isDead && usage!.isOfCustomer)
+}
+
+function addUsage(to: UsageTotals<Pick<Tally, 'add'>>, metadata: MessageMetadata, count: number): void {
+  const { quotaOwner, bytes } = metadata.usage!
+  if (bytes === 0) return
+  to.diskBytes.add(quotaOwner, count * bytes)
+  if (countsAsQueued(metadata)) to.queuedMessages.add(quotaOwner, count)
+  if (metadata.isDead && hasClaims(quotaOwner)) to.deadLetters.add(quotaOwner, count)
 }

@@ -11,14 +11,22 @@ export const MESSAGE_OVERHEAD_BYTES = 64
  * The usage of one message in one queue. It is immutable, and messages of equal quota owner and size may share it.
  */
 export interface MessageUsage {
-  /** A principal, if it has published the message. */
+  /** A user, or one of its principals. */
   readonly quotaOwner: string
+  /** 0 if the message counts toward no quota. The usage then only names the customer whose turn its key shares. */
   readonly bytes: number
   /**
-   * The cluster's byte totals for each quota owner. A list adds `bytes` to the owner's total while it holds the
-   * message.
+   * Whether the rules for a customer's messages apply (ADR 88): its key shares the customer's turn, and as a dead letter
+   * it does not count toward `queuedMessages`.
    */
-  readonly total: Tally
-  /** The state's totals of messages by quota owner, for the quota `queuedMessages`. */
-  readonly messages: Tally
+  readonly isOfCustomer: boolean
+  /** The cluster's totals by quota owner. A list adds to them while it holds the message. */
+  readonly totals: UsageTotals<Tally>
+}
+
+export interface UsageTotals<Counter> {
+  readonly diskBytes: Counter
+  readonly queuedMessages: Counter
+  /** The dead letters of each customer in queues. A refusal names their number. */
+  readonly deadLetters: Counter
 }

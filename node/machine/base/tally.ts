@@ -33,16 +33,19 @@ export class Tally {
   }
 }
 
-/** A counter for each user. Its keys are principals, and those of one user share a counter. */
+/** A counter for each user, which sums its principals. Each principal with claims also has a counter of its own. */
 export class UserTally extends Tally {
+  readonly byPrincipal = new Tally()
+
   constructor() {
     super(userNameOf)
   }
-}
 
-/** A `UserTally` that also has a counter for each principal with claims. */
-export class PrincipalTally extends UserTally {
-  readonly byPrincipal = new Tally()
+  /** Adds all counts of the other tally. */
+  addAll(other: UserTally): void {
+    for (const [user, count] of other) super.add(user, count)
+    for (const [principal, count] of other.byPrincipal) this.byPrincipal.add(principal, count)
+  }
 
   override add(key: string, change: number): void {
     super.add(key, change)

@@ -17,6 +17,7 @@ import { resultSections } from './queues/results.ts'
 import type { Restoration } from './restore.ts'
 import { scheduleSections } from './schedules.ts'
 import { sessionSections } from './sessions.ts'
+import { shareSections } from './shares.ts'
 import { sharingSections } from './sharing.ts'
 import { bucketSections } from './streams/bucket.ts'
 import { streamGroupSections } from './streams/groups.ts'
@@ -46,6 +47,7 @@ const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
   ...bucketSections,
   ...streamGroupSections,
   ...streamKeySections,
+  ...shareSections,
   ...sharingSections,
   ...protocolSections,
 }

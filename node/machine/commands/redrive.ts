@@ -10,8 +10,9 @@ import { keepList } from '../lifecycle/queue-expiry.ts'
 import { readyIn } from '../queries/groups.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { ownerOfRedrive, quotaRejection } from '../state/quotas.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { type Queue, Redrive, type Session, settingOf } from '../state/state.ts'
+import { ownerOfRedrive } from '../state/usage/counters.ts'
 import { redriveUser } from './permissions.ts'
 import {
   type CommandResult,

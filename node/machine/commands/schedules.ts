@@ -90,7 +90,7 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
  */
 export function removeSchedulesOf(state: State, owner: string): void {
   const { schedules } = state
-  if (schedules.countOf(owner) === 0) return
+  if (schedules.countsByOwner.of(owner) === 0) return
   state.workUnits += schedules.size
   for (const schedule of schedules) {
     if (userNameOf(schedule.owner) !== owner) continue

@@ -23,7 +23,7 @@ import { orderedIn } from '../state/priorities.ts'
 import { quotaRejection, roomInQuota } from '../state/quotas.ts'
 import { addSizes, countSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
-import { hasDiskQuota, rangesByUsage, usageInQueue } from '../state/usage/quota-owners.ts'
+import { hasDiskQuota, rangesByUsage, usageInQueue, withCustomer } from '../state/usage/quota-owners.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, block, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
@@ -262,7 +262,7 @@ function publishedRange(
   count: number,
 ): MessageRange {
   const metadata = published.isOrdered
-    ? orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first))
+    ? withCustomer(state, orderedIn(state, undefined, published.keyOf(first), published.priorityOf(first)))
     : undefined
   // The range is built field by field, since an object spread takes several times as long as all the rest of `store`.
   return { index, position: messagePosition(frame, first), count, attempts: 0, orderIndex: 0, orderNumber: 0, metadata }
@@ -275,7 +275,8 @@ function metadataIn(
   published: PublishFrame,
   { first, sent }: Part,
 ): MessageMetadata | undefined {
-  const metadata = orderedIn(state, queue.settings.maxPriority, published.keyOf(first), published.priorityOf(first))
+  const ordered = orderedIn(state, queue.settings.maxPriority, published.keyOf(first), published.priorityOf(first))
+  const metadata = withCustomer(state, ordered)
   return sent === undefined ? metadata : withDestination(metadata, sent)
 }
 

@@ -9,7 +9,7 @@ import { defaults, limits } from '../../../wire/limits.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
 import { forAnyValue, mapPatterns } from '../../../wire/model/permissions/placeholders.ts'
-import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   type DeadLetterRecord,
   type ErrorLocation,
@@ -36,7 +36,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
-import { hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
+import { accountOf, hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
 import { enqueue } from './enqueue.ts'
 import { finishJobs } from './job-tracking.ts'
 import { dropsOnlyByDefault, isFailure, keepsForSdk, keepsUnrouted, ttlOfDeadLetter } from './kept-dead-letters.ts'
@@ -132,7 +132,7 @@ export function makeDeadLetters(
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
     ...(queue.isTransient && state.rules.keepsSharedLists && { pushedAt: queue.pushedAt! }),
   })
-  const died = countedForCreator(
+  const died = countedAsDeadLetter(
     state,
     queue,
     withDeadLetterRecord(withEstimatedSize(queue, range.metadata), record, source),
@@ -164,21 +164,23 @@ export function makeDeadLetters(
 /**
  * Charges a dead letter to the creator of the queue in which the message failed (ADR 49). If the creator has no quota,
  * the previous quota owner stays charged, provided that this owner may read the queue. Without that rule, a user could
- * fill the disks by publishing messages and then rejecting them.
+ * fill the disks by publishing messages and then rejecting them. A customer stays charged even if it may not read the
+ * queue, since it can send what the worker rejects (ADR 88).
  */
-function countedForCreator(state: State, queue: Queue, metadata: MessageMetadata): MessageMetadata {
-  const creator = userNameOf(queue.creator)
-  const { usage, bytes } = metadata
-  if (!state.rules.countsDeadLettersForCreator || (usage && userNameOf(usage.quotaOwner) === creator)) return metadata
-  if (hasDiskQuota(state, creator)) {
-    return withUsage(
-      metadata,
-      usage ? state.usage.ofMessage(creator, usage.bytes) : usageInQueue(state, creator, bytes),
-    )!
+function countedAsDeadLetter(state: State, queue: Queue, metadata: MessageMetadata): MessageMetadata {
+  if (!state.rules.countsDeadLettersForCreator) return metadata
+  const creator = accountOf(state, queue.creator)
+  const usage = metadata.usage?.bytes === 0 ? undefined : metadata.usage
+  const user = userNameOf(usage?.quotaOwner ?? '')
+  if (user !== creator && hasDiskQuota(state, creator)) {
+    const { bytes } = usage ?? usageInQueue(state, creator, metadata.bytes)!
+    return withUsage(metadata, state.usage.ofMessage(creator, bytes))!
   }
-  return usage === undefined || mayAnyPrincipalRead(state, userNameOf(usage.quotaOwner), queue.name)
-    ? metadata
-    : { ...metadata, usage: undefined }
+  if (usage === undefined) return metadata
+  const mayFree = user === userNameOf(creator) || mayAnyPrincipalRead(state, user, queue.name)
+  if (state.rules.widensShares && hasClaims(usage.quotaOwner))
+    return withUsage(metadata, state.usage.ofMessage(usage.quotaOwner, usage.bytes, !mayFree))!
+  return mayFree ? metadata : { ...metadata, usage: undefined }
 }
 
 function mayAnyPrincipalRead(state: State, name: string, queue: string): boolean {

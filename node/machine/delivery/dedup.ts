@@ -20,6 +20,7 @@ import type { IdHolder } from '../state/dedup/job-ids.ts'
 import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
+import { allowanceOf, customerOf, halfOfRest } from '../state/shares.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
 
 /**
@@ -92,8 +93,14 @@ function excessOfUser(state: State, user: string, count: number, characters: num
   if (quota === undefined) return undefined
   const excess = quotaRejection(state, user, 'dedupIds', count)
   const most = quota * CHARACTERS_PER_QUOTA_ID
-  if (excess !== undefined || state.dedup.accounts.charactersByUser.of(user) + characters <= most) return excess
-  const message = `the dedup ids of the user '${user}' and their destinations would exceed the ${most} characters of its quota`
+  if (excess !== undefined) return excess
+  const { charactersByUser } = state.dedup.accounts
+  const unused = most - charactersByUser.of(user)
+  const isCustomer = customerOf(state, user, 'dedupIds') !== undefined
+  const own = charactersByUser.byPrincipal.of(user) - allowanceOf(state, user, 'dedupIds') * CHARACTERS_PER_QUOTA_ID
+  if (characters <= (isCustomer ? halfOfRest(unused, own) : unused)) return undefined
+  const limit = `${characters <= unused ? 'its share of ' : ''}the ${most} characters of its quota`
+  const message = `the dedup ids of the user '${user}' and their destinations would exceed ${limit}`
   return { code: 'LimitExceeded', message }
 }
 

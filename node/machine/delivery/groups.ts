@@ -6,7 +6,6 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   roundedSize,
   type StreamLocation,
@@ -31,7 +30,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
 import { type Queue, queuedCopies, type State, type StreamGroup, settingOf } from '../state/state.ts'
-import { usageInQueue } from '../state/usage/quota-owners.ts'
+import { accountOf, usageInQueue } from '../state/usage/quota-owners.ts'
 import { RangeMatcher } from '../stream/cursor.ts'
 import { envelopeDestination } from '../stream/envelope.ts'
 import { isMarker, type LoggedRange } from '../stream/tail.ts'
@@ -251,7 +250,7 @@ export function enqueueInGroup(
     : undefined
   for (const part of partsAround(range, offset, removed)) {
     cursor.countTaken(queue.backlog.length, part.count, part.bytes)
-    enqueueLogged(context, queue, part, undefined, userNameOf(queue.creator), location)
+    enqueueLogged(context, queue, part, undefined, accountOf(context.state, queue.creator), location)
   }
 }
 

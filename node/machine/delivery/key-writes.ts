@@ -15,7 +15,7 @@ import { atLimit } from '../base/cluster-limits.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import { PlannedUsage } from '../state/usage/planned.ts'
-import { quotaOwnerOf } from '../state/usage/quota-owners.ts'
+import { isSameUser, quotaOwnerOf } from '../state/usage/quota-owners.ts'
 import { countsByUse, recountStore } from '../state/usage/streams.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { isHidden, isKey } from '../stream/key-directory.ts'
@@ -267,7 +267,7 @@ export class KeyWrites {
         rejection ??= this.#usage.addToStore(creator, 'storeBytes', moreBytes)
     }
     if (rejection !== undefined || quotaOwner === undefined || store.compacted === undefined) return rejection
-    const own = replaced?.quotaOwner === quotaOwner ? replaced : undefined
+    const own = isSameUser(replaced?.quotaOwner, quotaOwner) ? replaced : undefined
     return this.#usage.addValue(quotaOwner, store, keys - Number(own !== undefined), (bytes ?? 0) - (own?.bytes ?? 0))
   }
 

@@ -125,13 +125,14 @@ function countThatFits(published: PublishFrame, first: number, count: number): n
   return partitionPoint(count, (more) => published.size(first, more + 1) <= RANGE_BYTES_MAX) || 1
 }
 
-/** Options that only a direct append to a stream, a Kafka batch or a Redis XADD can set. */
+/** Options that only a direct append to a stream, a Kafka batch, a Redis XADD or a dead letter can set. */
 export interface AppendOptions extends Pick<CommonAttributes, 'keyWrite' | 'ttlMs'> {
   readonly timestampMs?: number | undefined
   /** The message is a Kafka tombstone: it deletes its key, and is itself kept for readers. */
   readonly isTombstone?: boolean
   /** The Redis stream id of the first message. */
   readonly id?: bigint
+  readonly isDeadLetter?: boolean
 }
 
 export function appendRange(
@@ -151,7 +152,7 @@ export function appendRange(
   const hasIds = partition.lastId !== undefined || options.id !== undefined
   const stored = hasIds ? partition.withIds(range, options.id ?? partition.nextId(state.wallMs)) : range
   partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
-  if (range.quotaOwner !== undefined) countAppended(context, partition, range)
+  if (range.quotaOwner !== undefined) countAppended(context, partition, range, options.isDeadLetter)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   const first = firstKeptBySize(stream, partition)
   const { tail } = partition

@@ -6,7 +6,6 @@ import { limits } from '../../../wire/limits.ts'
 import { DedupMode } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
-import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { storeWithId } from '../apply/job-ids.ts'
 import { validate } from '../apply/transaction.ts'
 import { atLimit, clusterLimit } from '../base/cluster-limits.ts'
@@ -22,7 +21,7 @@ import { nameText } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, inParts, type Rejection, rejectTransaction, retainOutcome } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { hasDiskQuota } from '../state/usage/quota-owners.ts'
+import { accountOf, hasDiskQuota } from '../state/usage/quota-owners.ts'
 import { Flow } from './table.ts'
 import { setQueue } from './tracking.ts'
 
@@ -65,7 +64,7 @@ export function applyFlow(
     return reject(atLimit(state, 'flowJobs', message))
   }
 
-  const quotaOwner = hasDiskQuota(state, session.user) ? userNameOf(session.user) : ''
+  const quotaOwner = hasDiskQuota(state, session.user) ? accountOf(state, session.user) : ''
   const flow = new Flow<Queue>(
     generateId(context.index, context.frame),
     { session: session.id, sequence },

@@ -5,8 +5,12 @@ import type { FlowOmission } from '../../../wire/model/flow.ts'
 import type { MessageMetadata } from '../backlog/message-metadata.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
 import { deny, isDeniedTo } from '../routing/authorize.ts'
+import { customerOf, shareOf } from '../state/shares.ts'
 import type { Queue, State } from '../state/state.ts'
 import type { ChildResult, Flow, FlowJob } from './table.ts'
+
+/** Results may take a customer beyond its share by this factor, which leaves the others a quarter. */
+const SHARE_FACTOR = 1.5
 
 /**
  * Whether a job's result or error must be hidden from the flow's creator, for lack of permission on the job's queue.
@@ -36,8 +40,11 @@ export function omissionOf(
   if (isHidden(state, flow, queue, metadata)) return 'forbidden'
   const { quotaOwner } = flow
   const quota = quotaOwner === '' ? undefined : state.users.get(quotaOwner)?.quotas.diskBytes
-  const isOver = quota !== undefined && state.usage.diskBytes.of(quotaOwner) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota
-  return isOver ? 'over-quota' : undefined
+  if (quota === undefined) return undefined
+  if (state.usage.diskBytes.of(quotaOwner) + bytes > FLOW_RESULTS_QUOTA_FACTOR * quota) return 'over-quota'
+  if (!state.rules.widensShares || customerOf(state, quotaOwner, 'diskBytes') === undefined) return undefined
+  const { used, limit } = shareOf(state, quotaOwner, 'diskBytes')
+  return used + bytes > SHARE_FACTOR * limit ? 'over-quota' : undefined
 }
 
 /** Whether the job was originally published to a different queue, and was moved or dead-lettered here. */

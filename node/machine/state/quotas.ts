@@ -4,8 +4,9 @@
  */
 
 import { limits } from '../../../wire/limits.ts'
-import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
+  deadLetterAdvice,
   exceededQuota,
   exceededShare,
   QUOTAS,
@@ -14,10 +15,10 @@ import {
   type QuotaUsage,
   USAGE_ADVICE,
 } from '../../../wire/model/quotas.ts'
-import type { GroupCounts } from '../../redis-keyspace/values/stream-group.ts'
-import { NO_COUNTS } from '../../redis-keyspace/values/stream-groups.ts'
 import type { Rejection } from './outcomes.ts'
-import { keyDirectoryOf, type Redrive, type Session, type State, type Stream } from './state.ts'
+import { customerOf, roomInShare } from './shares.ts'
+import type { Session, State, Stream } from './state.ts'
+import { usedByUser } from './usage/counters.ts'
 import type { SessionIdentity } from './usage/identities.ts'
 
 /** The quotas from which a stream reserves capacity when it is declared. */
@@ -25,77 +26,20 @@ const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonl
 
 export type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
 
-const counters: { readonly [Q in Quota]: (state: State, user: string) => number } = {
-  queues: ({ users }, user) => users.queues.of(user),
-  dedupIds: ({ dedup }, user) => dedup.accounts.idsByUser.of(user),
-  connections: ({ users }, user) => users.connections.of(user),
-  schedules: ({ schedules }, user) => schedules.countOf(user),
-  keys: ({ usage }, user) => usage.keys.of(user),
-  storeBytes: ({ usage }, user) => usage.storeBytes.of(user),
-  partitions: ({ usage }, user) => usage.partitions.of(user),
-  diskBytes: ({ usage }, user) => usage.diskBytes.of(user),
-  streamBindings: ({ usage }, user) => usage.streamBindings.of(user),
-  redisKeys: ({ usage }, user) => usage.redisKeys.of(user),
-  redisBytes: ({ usage }, user) => usage.redisBytes.of(user),
-  redisGroups: (state, user) => state.protocols.usage.redisGroups(user) + residentGroupsOf(state, user).groups,
-  redisPendingEntries: (state, user) =>
-    state.protocols.usage.redisPendingEntries(user) + residentGroupsOf(state, user).pending,
-  exchanges: ({ exchanges }, user) => exchanges.byCreator.of(user),
-  bindings: ({ usage, exchanges }, user) => usage.topicBindings.of(user) + exchanges.bindingsByOwner.of(user),
-  consumers: ({ usage }, user) => usage.consumers.of(user),
-  responders: ({ usage }, user) => usage.responders.of(user),
-  queuedMessages: ({ usage }, user) => usage.queuedMessages.of(user),
-  delayedMessages: ({ usage }, user) => usage.delayedMessages.of(user),
-  redisConsumers: (state, user) => state.protocols.usage.redisConsumers(user) + residentGroupsOf(state, user).consumers,
-  redisGaps: ({ streamTotals }, user) => streamTotals.deletedSpansByCreator.of(user),
-  transactionBatches: ({ streamTotals }, user) => streamTotals.transactionSpansByCreator.of(user),
-  committedOffsets: ({ protocols }, user) => protocols.usage.committedOffsets(user),
-  producers: ({ protocols }, user) => protocols.usage.producers(user),
-  groupMembers: ({ protocols }, user) => protocols.usage.groupMembers(user),
-  scheduleBytes: ({ schedules }, user) => schedules.bytesByOwner.of(user),
-  attributeBytes: ({ users, exchanges }, user) =>
-    users.protocolBytes.of(user) + exchanges.protocolBytesByCreator.of(user),
-  redrives: ({ redrives }, user) =>
-    [...redrives.values()].filter((each) => !each.isDone && ownerOfRedrive(each) === userNameOf(user)).length,
-}
-
-/** Counts the groups that the user has created on Redis streams in memory. */
-export function residentGroupsOf(state: State, user: string): GroupCounts {
-  return keyDirectoryOf(state)?.groupUsage.of(user) ?? NO_COUNTS
-}
-
-/** The user toward whose quota a move or redrive counts. */
-export function ownerOfRedrive({ user, queue }: Pick<Redrive, 'user' | 'queue'>): string {
-  return userNameOf(user || queue.creator)
-}
-
-export function usageOf(state: State, user: string): QuotaUsage {
-  return Object.fromEntries(QUOTAS.map((quota) => [quota, counters[quota](state, user)])) as QuotaUsage
-}
-
 /** Returns the unused part of the user's quota, or infinity if the quota is not set. */
 export function roomInQuota(state: State, user: string, quota: Quota): number {
   const most = state.users.get(user)?.quotas[quota]
   if (most === undefined) return Number.POSITIVE_INFINITY
-  return Math.max(0, roomInShare(state, user, quota, most - counters[quota](state, user)))
-}
-
-/**
- * Returns how much of a quota's `unused` part the sender of the present frame may take. The queued messages of a
- * principal with claims get at most half of what the others of its user leave, so that its backlog cannot lock them out.
- */
-function roomInShare({ usage }: State, user: string, quota: Quota, unused: number): number {
-  const { sender = '' } = usage
-  if (quota !== 'diskBytes' && quota !== 'queuedMessages') return unused
-  if (!hasClaims(sender) || userNameOf(sender) !== userNameOf(user)) return unused
-  return Math.min(unused, Math.ceil((unused - usage[quota].byPrincipal.of(sender)) / 2))
+  const unused = most - usedByUser(state, user, quota)
+  const customer = customerOf(state, user, quota)
+  return Math.max(0, customer === undefined ? unused : roomInShare(state, customer, quota, unused))
 }
 
 export function quotasInUse(state: State): QuotaInUse[] {
   return [...state.users].flatMap(({ name: user, quotas }) =>
     (Object.entries(quotas) as [Quota, number][])
-      .filter(([quota]) => quota in counters)
-      .map(([quota, limit]) => ({ user, quota, limit, used: counters[quota](state, user) })),
+      .filter(([quota]) => QUOTAS.includes(quota))
+      .map(([quota, limit]) => ({ user, quota, limit, used: usedByUser(state, user, quota) })),
   )
 }
 
@@ -107,16 +51,24 @@ export function quotaRejection(
 ): { readonly code: 'LimitExceeded'; readonly message: string } | undefined {
   const most = state.users.get(user)?.quotas[quota]
   if (most === undefined) return undefined
-  const unused = most - counters[quota](state, user)
+  const unused = most - usedByUser(state, user, quota)
+  const customer = customerOf(state, user, quota)
   if (count <= unused) {
-    if (count <= 0 || count <= roomInShare(state, user, quota, unused)) return undefined
-    return { code: 'LimitExceeded', message: exceededShare(state.usage.sender!, quota, most) }
+    if (count <= 0 || customer === undefined || count <= roomInShare(state, customer, quota, unused)) return undefined
+    return {
+      code: 'LimitExceeded',
+      message: exceededShare(customer, quota, most) + deadLettersOf(state, quota, customer),
+    }
   }
   const hasAdvice = state.rules.countsDeadLettersForCreator && (quota === 'diskBytes' || quota === 'queuedMessages')
-  return {
-    code: 'LimitExceeded',
-    message: exceededQuota(userNameOf(user), quota, most) + (hasAdvice ? USAGE_ADVICE : ''),
-  }
+  const advice = deadLettersOf(state, quota, customer) || (hasAdvice ? USAGE_ADVICE : '')
+  return { code: 'LimitExceeded', message: exceededQuota(userNameOf(user), quota, most) + advice }
+}
+
+/** Names the customer's dead letters for a refusal, since it usually cannot see them. Returns '' if it has none. */
+function deadLettersOf({ rules, usage }: State, quota: Quota, customer = ''): string {
+  const count = rules.widensShares && quota === 'diskBytes' ? usage.deadLetters.of(customer) : 0
+  return count === 0 ? '' : deadLetterAdvice(count)
 }
 
 /**

@@ -70,7 +70,7 @@ export class Schedules {
   /** The schedules, in the order of their generated ids. */
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
-  readonly #countsByOwner = new UserTally()
+  readonly countsByOwner = new UserTally()
   readonly bytesByOwner = new UserTally()
   #bytes = 0
 
@@ -94,10 +94,6 @@ export class Schedules {
     return this.#byId.get(id)
   }
 
-  countOf(owner: string): number {
-    return this.#countsByOwner.of(owner)
-  }
-
   set(schedule: Schedule): void {
     const previous = this.#byId.get(schedule.id)
     if (previous !== undefined) this.#count(previous, -1)
@@ -114,7 +110,7 @@ export class Schedules {
 
   #count(schedule: Schedule, change: 1 | -1): void {
     this.#bytes += change * bytesOf(schedule)
-    this.#countsByOwner.add(schedule.owner, change)
+    this.countsByOwner.add(schedule.owner, change)
     this.bytesByOwner.add(schedule.owner, change * bytesOf(schedule))
   }
 }

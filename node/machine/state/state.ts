@@ -27,6 +27,7 @@ import { Endpoints } from '../base/endpoints.ts'
 import { MemoryAlarm } from '../base/memory-alarm.ts'
 import { PublishIndex } from '../base/publish-index.ts'
 import { rulesOf } from '../base/rules.ts'
+import type { UserTally } from '../base/tally.ts'
 import { Timers } from '../base/timers.ts'
 import { Flows } from '../flows/table.ts'
 import { TopicCache } from '../matchers/topic-cache.ts'
@@ -121,12 +122,10 @@ export interface Protocols {
   hasKafkaGroups(state: State, stream: Stream, work: Pick<State, 'workUnits'>): boolean
   /** Returns an error text if a protocol's rules forbid a new queue or stream with this name. */
   nameConflict(state: State, name: string): string | undefined
-  /** For each quota that concerns only one protocol, a function that returns how much of it a user has used. */
+  /** For each quota that concerns only one protocol, a function that returns a user's usage, or the tally of all. */
   readonly usage: Readonly<
-    Record<
-      'redisGroups' | 'redisConsumers' | 'redisPendingEntries' | 'committedOffsets' | 'producers' | 'groupMembers',
-      (user: string) => number
-    >
+    Record<'redisGroups' | 'redisConsumers' | 'redisPendingEntries', (user: string) => number> &
+      Record<'committedOffsets' | 'producers' | 'groupMembers', () => UserTally>
   >
   /** Lets the protocols react to a newly created queue or stream. It is not called when a checkpoint is restored. */
   afterCreation(state: State, created: Queue | Stream): void

@@ -88,5 +88,5 @@ function countUsage(waiting: Waiting<unknown>, { metadata, count }: MessageRange
   const usage = metadata?.usage
   if (usage === undefined) return
   waiting.usage ??= new UsageSubtotal(usage)
-  waiting.usage.add(usage, change * count)
+  waiting.usage.add(metadata!, change * count)
 }

@@ -5,6 +5,7 @@
  * when the partition's first offset has passed the whole span. A span holds either one append, or at most 1/64 of its
  * owner's bytes in the partition. So the number of spans grows only logarithmically.
  */
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap } from '../base/heap.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../base/message-usage.ts'
@@ -53,8 +54,11 @@ export class PartitionUsage {
     return this.#byQuotaOwner.values()
   }
 
-  bytesOf(quotaOwner: string): number {
-    return this.#byQuotaOwner.get(quotaOwner)?.bytes ?? 0
+  /** The sum of the user and its principals. It visits all quota owners. */
+  bytesOf(user: string): number {
+    let sum = 0
+    for (const { quotaOwner, bytes } of this.quotaOwners) if (userNameOf(quotaOwner) === user) sum += bytes
+    return sum
   }
 
   /** Charges appended messages to the user's quota. `end` is the offset after the last message. */

@@ -1,7 +1,14 @@
-/** Breaks down a user's usage of the quotas `diskBytes` and `queuedMessages` by queue and stream (ADR 49). */
-import type { UsageLocation } from '../../../wire/model/quotas.ts'
+/**
+ * Breaks down a user's usage of the quotas `diskBytes` and `queuedMessages` by queue and stream (ADR 49), and that of all
+ * quotas by customer (ADR 88).
+ */
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { type CustomerUsage, QUOTAS, type Quota, type UsageLocation } from '../../../wire/model/quotas.ts'
 import { kafkaOf } from '../protocols.ts'
+import { hasShares, shareOf } from '../state/shares.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
+import { customersOf, usedByCustomer } from '../state/usage/counters.ts'
+import { isSameUser } from '../state/usage/quota-owners.ts'
 import { View } from './view.ts'
 
 type Steps<Result> = Generator<undefined, Result>
@@ -9,6 +16,34 @@ type Steps<Result> = Generator<undefined, Result>
 export class UsageView extends View {
   /** Lists a user's quota usage by queue and stream. The state may change between steps, so the sum may be inexact. */
   readonly locations = this.query(locationsOf)
+  /** For each quota that is set, the `most` customers of each user that have most of it, the largest first. */
+  readonly largestCustomers = this.query(largestCustomers)
+  /** What the customer has of each quota that is set. */
+  readonly ofCustomer = this.query((state, principal: string): CustomerUsage[] =>
+    QUOTAS.filter((quota) => isShared(state, principal, quota))
+      .map((quota) => ({ principal, quota, used: usedByCustomer(state, principal, quota) }))
+      .filter(({ used }) => used > 0),
+  )
+}
+
+function isShared(state: State, principal: string, quota: Quota): boolean {
+  return hasShares(state, quota) && state.users.stored(userNameOf(principal))?.quotas[quota] !== undefined
+}
+
+function largestCustomers(state: State, most: number): Required<CustomerUsage>[] {
+  const users = [...state.users]
+  return QUOTAS.filter((quota) => users.some(({ name }) => isShared(state, name, quota))).flatMap((quota) => {
+    const byUser = new Map<string, { principal: string; used: number }[]>()
+    for (const principal of customersOf(state, quota)) {
+      if (!isShared(state, principal, quota)) continue
+      const [largest, used] = [byUser.getOrInsert(userNameOf(principal), []), usedByCustomer(state, principal, quota)]
+      largest.splice(largest.findLastIndex((each) => each.used >= used) + 1, 0, { principal, used })
+      if (largest.length > most) largest.pop()
+    }
+    return [...byUser.values()]
+      .flat()
+      .map((each) => ({ ...each, quota, share: shareOf(state, each.principal, quota).limit }))
+  })
 }
 
 function* locationsOf(state: State, user: string): Steps<UsageLocation[]> {
@@ -53,7 +88,7 @@ function* inFlows({ flows }: State, user: string): Steps<Iterable<UsageLocation>
   const byRoot = new Map<string, UsageLocation>()
   for (const { quotaOwner, jobs, resultBytes } of flows.byId.values()) {
     yield
-    if (quotaOwner !== user) continue
+    if (!isSameUser(quotaOwner, user)) continue
     const name = jobs[0]!.queueName
     const { bytes = 0, messages = 0 } = byRoot.get(name) ?? {}
     const ended = jobs.filter(({ queue }) => queue === undefined).length
@@ -67,7 +102,7 @@ function* inTransactions(state: State, user: string): Steps<UsageLocation> {
   let [bytes, messages] = [0, 0]
   for (const ranges of [committed, ...[...named.values()].map(({ transaction }) => transaction?.held ?? [])]) {
     for (const { quotaOwner, reserved } of ranges) {
-      if (quotaOwner !== user) continue
+      if (!isSameUser(quotaOwner, user)) continue
       bytes += reserved!.bytes
       messages += reserved!.messages
     }

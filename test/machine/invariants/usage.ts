@@ -1,13 +1,13 @@
 /** Recounts the usage of quotas from the messages and objects of the state, for invariants.ts. */
 
 import type { MessageRange } from '../../../node/machine/backlog/order-key.ts'
-import { Tally } from '../../../node/machine/base/tally.ts'
+import { Tally, UserTally } from '../../../node/machine/base/tally.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
 import { kafkaOf } from '../../../node/machine/kafka/state/kafka.ts'
 import { groupsOf } from '../../../node/machine/redis/state/redis.ts'
 import { countedBytesOf } from '../../../node/machine/state/protocol-settings.ts'
-import { usageOf } from '../../../node/machine/state/quotas.ts'
 import type { Consumer, State, Stream } from '../../../node/machine/state/state.ts'
+import { customersOf, usageOf, usedByCustomer } from '../../../node/machine/state/usage/counters.ts'
 import type { LoggedRange } from '../../../node/machine/stream/tail.ts'
 import { UsageView } from '../../../node/machine/views/usage.ts'
 import { groupsIn } from '../../../node/redis-keyspace/values/value.ts'
@@ -17,16 +17,16 @@ import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { sumOf } from '../model/capacity.ts'
 
 const OVERHEAD = 64
+const UNSHARED: readonly Quota[] = ['redisGroups', 'redisConsumers', 'redisPendingEntries']
 const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATER_QUOTAS]
 
 export function* usageViolations(state: State, consumers: Iterable<Consumer>): Iterable<string> {
   if ((state.usage.quotaOwner ?? state.usage.sender) !== undefined) yield 'a quota owner between two entries'
-  const counts = new Tally()
+  const counts = Object.fromEntries(RECOUNTED.map((quota) => [quota, new UserTally()]))
   const users = new Set(
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )
-  const add = (user: string | undefined, quota: Quota, more: number) =>
-    user && counts.add(`${userNameOf(user)} ${quota}`, more)
+  const add = (user: string | undefined, quota: Quota, more: number) => user && counts[quota]!.add(user, more)
   const addLogged = ({ quotaOwner, bytes, count, reserved }: LoggedRange) => {
     add(quotaOwner, 'queuedMessages', reserved?.messages ?? 0)
     add(quotaOwner, 'diskBytes', reserved?.bytes ?? bytes + OVERHEAD * count)
@@ -100,29 +100,33 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   for (const { creator, offsets } of consumerGroups.byName.values()) {
     for (const { size } of offsets.values()) add(creator, 'committedOffsets', size)
   }
-  const shares = { queuedMessages: new Tally(), diskBytes: new Tally() }
+  const deadLetters = new Tally()
   for (const { metadata, count } of queuedRanges(state, consumers)) {
-    if (metadata?.usage !== undefined && hasClaims(metadata.usage.quotaOwner)) {
-      shares.queuedMessages.add(metadata.usage.quotaOwner, count)
-      shares.diskBytes.add(metadata.usage.quotaOwner, count * metadata.usage.bytes)
-    }
-    add(metadata?.usage?.quotaOwner, 'queuedMessages', count)
-    add(metadata?.usage?.quotaOwner, 'diskBytes', count * (metadata?.usage?.bytes ?? 0))
+    const { quotaOwner = '', bytes = 0, isOfCustomer } = metadata?.usage ?? {}
+    if (isOfCustomer && !(state.rules.widensShares && hasClaims(quotaOwner))) yield `the customer '${quotaOwner}'`
+    if (bytes === 0) continue
+    add(quotaOwner, 'queuedMessages', metadata!.isDead && isOfCustomer ? 0 : count)
+    add(quotaOwner, 'diskBytes', count * bytes)
+    if (metadata!.isDead && hasClaims(quotaOwner)) deadLetters.add(quotaOwner, count)
   }
-  for (const quota of ['queuedMessages', 'diskBytes'] as const) {
-    const [counted, recounted] = [state.usage[quota].byPrincipal, shares[quota]].map((each) => `${[...each].sort()}`)
-    if (counted !== recounted) yield `the principals' ${quota}, counted as ${counted} instead of ${recounted}`
-  }
+  if (`${[...deadLetters].sort()}` !== `${[...state.usage.deadLetters].sort()}`) yield "the customers' dead letters"
   for (const { quotaOwner, jobs, resultBytes } of state.flows.byId.values()) {
     add(quotaOwner, 'queuedMessages', jobs.filter(({ queue }) => queue === undefined).length)
     add(quotaOwner, 'diskBytes', resultBytes)
+  }
+  for (const quota of RECOUNTED.filter((each) => !UNSHARED.includes(each))) {
+    const { byPrincipal } = counts[quota]!
+    for (const customer of customersOf(state, quota).union(new Map(byPrincipal))) {
+      const [used, count] = [usedByCustomer(state, customer, quota), byPrincipal.of(customer)]
+      if (used !== count) yield `the ${quota} of '${customer}', counted as ${used} instead of ${count}`
+    }
   }
   for (const user of users) {
     const sessions = [...state.sessions.values()].filter((each) => userNameOf(each.user) === user)
     if (sessions.length !== state.users.sessions.of(user)) yield `the sessions of '${user}'`
     const usage = usageOf(state, user)
     for (const quota of RECOUNTED) {
-      const count = counts.of(`${user} ${quota}`)
+      const count = counts[quota]!.of(user)
       if (usage[quota] !== count) yield `the ${quota} of '${user}', counted as ${usage[quota]} instead of ${count}`
     }
     // The deliveries of a deleted queue count until deferred work has ended their consumers.

@@ -15,8 +15,8 @@ import {
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
 import { has, isCovered, isStreamDenied, mayHaveLettersOf } from './permissions.ts'
-import { hasClaim, nameOf } from './principals.ts'
-import { hasDiskQuota, messageUsageOf } from './quotas.ts'
+import { hasClaim, isCustomer, nameOf } from './principals.ts'
+import { accountOf, hasDiskQuota, messageUsageOf } from './quotas.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,
@@ -216,24 +216,30 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
 
 /**
  * From version 7 on, the creator of the queue is the quota owner. If it has no quota, a quota owner who may read the queue goes on
- * paying.
+ * paying. From version 11 on, so does every customer.
  */
 export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>) {
-  const { queue, usage } = message
-  if (model.machineVersion < 7 || (usage && nameOf(usage.quotaOwner) === nameOf(queue.creator))) return usage
-  const ofCreator = messageUsageOf(model, nameOf(queue.creator), sizeOnLeaving(message))
-  if (hasDiskQuota(model, queue.creator)) return { ...ofCreator!, ...(usage && { bytes: usage.bytes }) }
-  const owner = model.users.find(({ name }) => name === nameOf(usage?.quotaOwner))
-  if (owner && model.machineVersion >= 10 && hasClaim(owner)) {
-    const patterns = [...(owner.rights.queues ?? []), ...(owner.rights.read ?? [])]
-    return isCovered(
-      patterns.map((each) => each.replace('.{{sub}}', '.*')),
-      queue.name,
-    )
-      ? usage
-      : undefined
-  }
-  return usage && mayHaveLettersOf(model, nameOf(usage.quotaOwner), queue.name) ? usage : undefined
+  const { queue } = message
+  if (model.machineVersion < 7) return message.usage
+  const usage = message.usage?.bytes === 0 ? undefined : message.usage
+  const creator = accountOf(model, queue.creator)
+  if (hasDiskQuota(model, creator) && nameOf(usage?.quotaOwner) !== creator)
+    return { quotaOwner: creator, bytes: (usage ?? messageUsageOf(model, creator, sizeOnLeaving(message))!).bytes }
+  if (usage === undefined) return message.usage
+  const mayFree =
+    nameOf(usage.quotaOwner) === nameOf(creator) || mayOwnerRead(model, nameOf(usage.quotaOwner), queue.name)
+  if (model.machineVersion >= 11 && isCustomer(usage.quotaOwner)) return { ...usage, isOfCustomer: !mayFree }
+  return mayFree ? usage : undefined
+}
+
+function mayOwnerRead(model: ModelState, user: string, queue: string): boolean {
+  const owner = model.users.find(({ name }) => name === user)
+  if (!(owner && model.machineVersion >= 10 && hasClaim(owner))) return mayHaveLettersOf(model, user, queue)
+  const patterns = [...(owner.rights.queues ?? []), ...(owner.rights.read ?? [])]
+  return isCovered(
+    patterns.map((each) => each.replace('.{{sub}}', '.*')),
+    queue,
+  )
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */

@@ -11,9 +11,8 @@ import { rememberedBy } from './dead-letters.ts'
 import { suspendBindings } from './exchanges.ts'
 import { exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { hostOf } from './namespaces.ts'
-import { nameOf } from './principals.ts'
 import { type CommandResult, configure, purge } from './queues.ts'
-import { messageUsageOf } from './quotas.ts'
+import { accountOf, messageUsageOf } from './quotas.ts'
 import { isSuspect, nextOf } from './round-robin.ts'
 import { join } from './settlement.ts'
 import { drop } from './single-messages.ts'
@@ -228,7 +227,7 @@ function take(model: ModelState, group: ModelGroup, messages: readonly ReadMessa
     const { destination, attributes } = envelopeOf(message)
     const sent = rememberedBy(model, model.settingOf(queue, 'deadLetter'), destination, 0) && destination
     const { index, position, readAt } = message
-    const usage = messageUsageOf(model, nameOf(queue.creator), Math.ceil(bytes / messages.length))
+    const usage = messageUsageOf(model, accountOf(model, queue.creator), Math.ceil(bytes / messages.length))
     join(
       model,
       { index, position, readAt, ...attributes, sent, usage, bytes: 0, deaths: [], isDead: false },

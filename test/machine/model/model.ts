@@ -35,7 +35,7 @@ import { restrictPolicies } from './policy-commands.ts'
 import { escapeBraces, isCustomer } from './principals.ts'
 import { isProtected } from './protection.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
-import { excessOf, MessageJudge, messageUsageOf, quotaOwnerOf } from './quotas.ts'
+import { excessOf, grantAllowances, MessageJudge, messageUsageOf, quotaOwnerOf, usageOfKey } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
 import { endDeniedReads } from './revocation.ts'
 import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
@@ -137,6 +137,7 @@ export class Model extends ModelState {
       this.noteChange(common)
     }
     if (this.machineVersion < 10 && version >= 10) escapeBraces(this)
+    if (this.machineVersion < 11 && version >= 11) grantAllowances(this)
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
     const isRaisedTo7 = this.machineVersion < 7 && version >= 7
@@ -881,7 +882,9 @@ export class Model extends ModelState {
       position,
       queue,
       ...what,
-      usage: messageUsageOf(this, this.publisher, length),
+      usage:
+        messageUsageOf(this, this.publisher, length) ??
+        (key === undefined ? undefined : usageOfKey(this, this.publisher)),
       deaths: [],
       isDead: false,
     }

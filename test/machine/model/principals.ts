@@ -2,6 +2,9 @@
 import type { UserRights } from '../../../wire/model/permissions/types.ts'
 import type { ModelState, ModelUser } from './state.ts'
 
+/** From machine version 10 on, these open sessions too. The last one lacks the claim. */
+export const CUSTOMERS = ['bob sub=c', 'bob sub=y', 'eve sub=c', 'ann sub=y', 'bob #digest']
+
 export function nameOf(principal: string | undefined): string {
   return principal?.split(' ')[0] ?? ''
 }

@@ -2,10 +2,10 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
+import { QUOTAS, type Quota, type QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
 import { excessOfCluster } from './cluster-limits.ts'
-import { isCustomer, nameOf } from './principals.ts'
+import { CUSTOMERS, isCustomer, nameOf } from './principals.ts'
 import {
   ANY_TEXT,
   type ModelBinding,
@@ -17,6 +17,8 @@ import {
 import { countedBy, isStore, KeyJudge, lastsOf } from './stream-keys.ts'
 
 const OVERHEAD = 64
+/** Only these had shares before version 11. */
+const OF_MESSAGES: readonly Quota[] = ['diskBytes', 'queuedMessages']
 const exceeded = { code: 'LimitExceeded', message: ANY_TEXT } as const
 
 function quotasOf(model: ModelState, user: string | undefined) {
@@ -27,19 +29,66 @@ export function hasDiskQuota(model: ModelState, user: string | undefined): boole
   return (quotasOf(model, user).diskBytes ?? quotasOf(model, user).queuedMessages) !== undefined
 }
 
-/** The user, if its messages and values are attributed to it. */
+export function accountOf(model: ModelState, principal = ''): string {
+  return model.machineVersion >= 11 ? principal : nameOf(principal)
+}
+
+/** The account of the user, if its messages and values are attributed to it. */
 export function quotaOwnerOf(model: ModelState, user: string | undefined): string | undefined {
   return Object.keys(quotasOf(model, user)).some((name) => /^(disk|redis)(Keys|Bytes)$|Messages$/.test(name))
-    ? nameOf(user)
+    ? accountOf(model, user)
     : undefined
 }
 
 export function messageUsageOf(model: ModelState, user: string | undefined, size: number): ModelUsage | undefined {
-  return hasDiskQuota(model, user) ? { quotaOwner: user!, bytes: roundedBytes(size + OVERHEAD) } : undefined
+  if (!hasDiskQuota(model, user)) return undefined
+  return { ...usageOfKey(model, user), quotaOwner: user!, bytes: roundedBytes(size + OVERHEAD) }
 }
 
-function queuedUsages({ messages, streams }: ModelState): ModelUsage[] {
-  return [...messages, ...streams.flatMap(({ deadUsages = [] }) => deadUsages)].flatMap(({ usage }) => usage ?? [])
+/** What a message with a key records of its customer, even if it counts toward no quota. */
+export function usageOfKey(model: ModelState, user = ''): ModelUsage | undefined {
+  return model.machineVersion >= 11 && isCustomer(user) ? { quotaOwner: user, bytes: 0, isOfCustomer: true } : undefined
+}
+
+/** Whether what `owner` has counts for `user`, which may also be one customer. */
+function isOf(user: string, owner: string | undefined): boolean {
+  return (isCustomer(user) ? owner : nameOf(owner)) === user
+}
+
+/** By model, then by quota and customer. */
+const allowances = new WeakMap<ModelState, Map<string, { amount: number; limit: number }>>()
+
+/** At the upgrade, a customer keeps what it has of a quota that had no shares, if its share would refuse more. */
+export function grantAllowances(model: ModelState): void {
+  const granted = allowances.getOrInsert(model, new Map())
+  for (const customer of CUSTOMERS) {
+    const [own, all] = [usageOf(model, customer), usageOf(model, nameOf(customer))]
+    for (const quota of QUOTAS.filter((each) => !OF_MESSAGES.includes(each))) {
+      const limit = quotasOf(model, customer)[quota]
+      if (limit !== undefined && own[quota] >= limit - all[quota])
+        granted.set(`${quota} ${customer}`, { amount: own[quota], limit })
+    }
+  }
+}
+
+/** A customer may have half of what the others leave. */
+function exceedsShare(model: ModelState, customer: string, quota: Quota, count: number): boolean {
+  const most = quotasOf(model, customer)[quota]
+  if (!isCustomer(customer) || most === undefined || quota === 'connections' || count <= 0) return false
+  const allowance = allowances.get(model)?.get(`${quota} ${customer}`)
+  const own = Math.max(
+    0,
+    usageOf(model, customer)[quota] - (allowance && most >= allowance.limit ? allowance.amount : 0),
+  )
+  const ofOthers = usageOf(model, nameOf(customer))[quota] - own
+  return own + count > Math.ceil((most - ofOthers) / 2)
+}
+
+function queuedUsages({ messages, streams }: ModelState) {
+  const waiting = streams.flatMap(({ deadUsages = [] }) => deadUsages).map(({ usage }) => ({ usage, isDead: true }))
+  return [...messages, ...waiting].flatMap(({ usage, isDead }) =>
+    usage?.bytes ? { ...usage, isQueued: !(isDead && usage.isOfCustomer) } : [],
+  )
 }
 
 /** No log is long enough for the machine to sum several appends to a stream in one span. */
@@ -54,8 +103,8 @@ function diskBytesOf(model: ModelState, user: string): number {
       : stream.partitions.flatMap(({ messages, first }) => messages.slice(first))),
   ])
   return (
-    sumOf(queuedUsages(model).map((usage) => (nameOf(usage.quotaOwner) === user ? usage.bytes : 0))) +
-    sumOf(logged.map(({ quotaOwner, bytes }) => (quotaOwner === user ? bytes + OVERHEAD : 0)))
+    sumOf(queuedUsages(model).map((usage) => (isOf(user, usage.quotaOwner) ? usage.bytes : 0))) +
+    sumOf(logged.map(({ quotaOwner, bytes }) => (isOf(user, quotaOwner) ? bytes + OVERHEAD : 0)))
   )
 }
 
@@ -69,7 +118,7 @@ export class MessageJudge {
 
   constructor(model: ModelState, user: string) {
     this.#model = model
-    this.#user = nameOf(user)
+    this.#user = accountOf(model, user)
     this.#sender = user
   }
 
@@ -102,7 +151,7 @@ export class MessageJudge {
       // A message that is not stored yet is an earlier one of this transaction.
       const { quotaOwner } = (replaced && store.partitions[0]!.messages[replaced.offset]) ?? { quotaOwner: this.#user }
       if (bytes !== undefined) disk += bytes + OVERHEAD
-      if (replaced !== undefined && quotaOwner === this.#user) disk -= replaced.bytes + OVERHEAD
+      if (replaced !== undefined && nameOf(quotaOwner) === nameOf(this.#user)) disk -= replaced.bytes + OVERHEAD
     }
     if (this.#exceeds(this.#user, 'queuedMessages', queues)) return exceeded
     if (isLater && this.#exceeds(this.#user, 'delayedMessages', streams.length)) return exceeded
@@ -115,68 +164,56 @@ export class MessageJudge {
 
   #exceeds(user: string, quota: Quota, more: number): boolean {
     const planned = this.#plan(`${quota} ${nameOf(user)}`, more)
-    return more > 0 && (excessOf(this.#model, user, quota, planned) !== undefined || this.#exceedsShare(quota, planned))
-  }
-
-  /** A customer may have half of what the others leave. */
-  #exceedsShare(quota: Quota, planned: number): boolean {
-    const most = quotasOf(this.#model, this.#user)[quota]
-    if (!isCustomer(this.#sender) || most === undefined || !['diskBytes', 'queuedMessages'].includes(quota))
-      return false
-    const usages = queuedUsages(this.#model).filter(({ quotaOwner }) => quotaOwner === this.#sender)
-    const own = quota === 'diskBytes' ? sumOf(usages.map(({ bytes }) => bytes)) : usages.length
-    const ofOthers = usageOf(this.#model, this.#user)[quota] - own
-    return own + planned > Math.ceil((most - ofOthers) / 2)
+    if (more <= 0) return false
+    if (OF_MESSAGES.includes(quota) && exceedsShare(this.#model, this.#sender, quota, planned)) return true
+    return excessOf(this.#model, user, quota, planned) !== undefined
   }
 }
 
+/** `user` may also be one customer. */
 export function usageOf(model: ModelState, user: string): QuotaUsage {
   // An id counts to the end of the second in which its time is over, and no longer than its queue or stream is there.
   const ids = model.published.filter(({ user: of, untilMs, queue, stream }) => {
     const isKept = Math.ceil(untilMs / 1000) * 1000 > model.timeMs
     const isGone = (queue && !model.queues.includes(queue)) || (stream && !model.streams.includes(stream))
-    return nameOf(of) === user && isKept && !isGone
+    return isOf(user, of) && isKept && !isGone
   })
-  const streams = model.streams.filter(({ creator }) => nameOf(creator) === user)
+  const streams = model.streams.filter(({ creator }) => isOf(user, creator))
   return {
-    queues: [...model.queues, ...model.streams, ...model.consumerGroups].filter(
-      ({ creator }) => nameOf(creator) === user,
-    ).length,
-    dedupIds: ids.length + model.messages.filter(({ holds }) => nameOf(holds?.user) === user).length,
-    connections: model.sessions.filter((each) => nameOf(each.user) === user && each.to !== undefined).length,
-    schedules: model.schedules.filter(({ owner }) => nameOf(owner) === user).length,
+    queues: [...model.queues, ...model.streams, ...model.consumerGroups].filter(({ creator }) => isOf(user, creator))
+      .length,
+    dedupIds: ids.length + model.messages.filter(({ holds }) => isOf(user, holds?.user)).length,
+    connections: model.sessions.filter((each) => isOf(user, each.user) && each.to !== undefined).length,
+    schedules: model.schedules.filter(({ owner }) => isOf(user, owner)).length,
     keys: sumOf(streams.map((each) => countedBy(each).keys)),
     storeBytes: sumOf(streams.map((each) => countedBy(each).storeBytes)),
     partitions: sumOf(streams.map(({ partitions }) => partitions.length)),
     diskBytes: diskBytesOf(model, user),
     streamBindings: sumOf(streams.map(({ patterns }) => patterns.size)),
-    exchanges: model.exchanges.filter(({ creator }) => nameOf(creator) === user).length,
+    exchanges: model.exchanges.filter(({ creator }) => isOf(user, creator)).length,
     bindings:
-      sumOf(model.queues.map(({ creator, patterns }) => (nameOf(creator) === user ? patterns.size : 0))) +
-      model.bindings.filter((each) => nameOf(ownerOfBinding(model, each)) === user).length,
-    consumers: model.consumers.filter((each) => nameOf(each.user) === user).length,
-    responders: model.listeners.filter(({ session }) => nameOf(session.user) === user).length,
-    queuedMessages: queuedUsages(model).filter(({ quotaOwner }) => nameOf(quotaOwner) === user).length,
+      sumOf(model.queues.map(({ creator, patterns }) => (isOf(user, creator) ? patterns.size : 0))) +
+      model.bindings.filter((each) => isOf(user, ownerOfBinding(model, each))).length,
+    consumers: model.consumers.filter((each) => isOf(user, each.user)).length,
+    responders: model.listeners.filter(({ session }) => isOf(user, session.user)).length,
+    queuedMessages: queuedUsages(model).filter(({ quotaOwner, isQueued }) => isQueued && isOf(user, quotaOwner)).length,
     delayedMessages: model.streams
       .flatMap(({ delayed }) => delayed)
-      .filter(({ message }) => message.quotaOwner === user).length,
-    groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => nameOf(each.user) === user)
-      .length,
+      .filter(({ message }) => isOf(user, message.quotaOwner)).length,
+    groupMembers: model.consumerGroups.flatMap(({ members }) => members).filter((each) => isOf(user, each.user)).length,
     committedOffsets: sumOf(
-      model.consumerGroups.map(({ creator, offsets }) => (nameOf(creator) === user ? offsets.length : 0)),
+      model.consumerGroups.map(({ creator, offsets }) => (isOf(user, creator) ? offsets.length : 0)),
     ),
     scheduleBytes: sumOf(
       model.schedules.map(({ owner, definition }) =>
-        nameOf(owner) === user ? Buffer.byteLength(definition.message, 'base64') : 0,
+        isOf(user, owner) ? Buffer.byteLength(definition.message, 'base64') : 0,
       ),
     ),
     attributeBytes: sumOf([
-      ...model.queues.map(({ creator, settings }) =>
-        nameOf(creator) === user ? attributeBytesOf(settings.protocol) : 0,
-      ),
-      ...model.exchanges.map(({ creator, protocol }) => (nameOf(creator) === user ? attributeBytesOf(protocol) : 0)),
+      ...model.queues.map(({ creator, settings }) => (isOf(user, creator) ? attributeBytesOf(settings.protocol) : 0)),
+      ...model.exchanges.map(({ creator, protocol }) => (isOf(user, creator) ? attributeBytesOf(protocol) : 0)),
     ]),
-    redrives: model.redrives.filter((each) => !each.isDone && nameOf(each.user || each.queue.creator) === user).length,
+    redrives: model.redrives.filter((each) => !each.isDone && isOf(user, each.user || each.queue.creator)).length,
     // The model knows neither Kafka's producers nor Redis. test/machine/quotas/random.test.ts draws these.
     producers: 0,
     ...{ redisKeys: 0, redisBytes: 0, redisGroups: 0, redisPendingEntries: 0 },
@@ -214,6 +251,7 @@ export function excessOf(
   count = 1,
 ): Omit<OutcomeNotice, 'sequence'> | undefined {
   const most = quotasOf(model, user)[quota]
+  if (model.machineVersion >= 11 && exceedsShare(model, user, quota, count)) return { ...exceeded }
   return most !== undefined && usageOf(model, nameOf(user))[quota] + count > most ? { ...exceeded } : undefined
 }
 

@@ -49,7 +49,13 @@ export function joinTurns(model: ModelState, message: ModelMessage): void {
   const { queue } = message
   const group = groupOf(message)
   const isInUse = waiting(model, queue).some((each) => groupOf(each) === group) || busy(model, message) > 0
-  if (!isInUse) queue.turns.set(group, ++queue.lastTurn)
+  if (isInUse) return
+  queue.turns.set(group, ++queue.lastTurn)
+  queue.customers ??= new Map()
+  queue.customers.set(
+    group,
+    hasKey(message) && message.usage?.isOfCustomer ? `customer ${message.usage.quotaOwner}` : undefined,
+  )
 }
 
 /** The message was requeued without a failure, so its key is served next. */
@@ -135,9 +141,14 @@ function nextAmong(
     const isFree = busy(model, first) < concurrency || (withRetries && isRetry(model, first))
     return isFree && throttleEndMs(model, queue, group) <= model.timeMs
   })
-  const turnOf = (group: string) => queue.turns.get(group) ?? 0
+  const ownTurnOf = (group = '') => queue.turns.get(group) ?? 0
+  const turnOf = (group: string) =>
+    ownTurnOf(group) && Math.max(ownTurnOf(group), ownTurnOf(queue.customers?.get(group)))
   // Of keys that are next again, that of the older message comes first.
-  free.sort(([a, first], [b, second]) => priorityOf(second) - priorityOf(first) || turnOf(a) - turnOf(b))
+  free.sort(
+    ([a, first], [b, second]) =>
+      priorityOf(second) - priorityOf(first) || turnOf(a) - turnOf(b) || ownTurnOf(a) - ownTurnOf(b),
+  )
   const [keyed, other] = [true, false].map((isKeyed) => free.find(([, first]) => hasKey(first) === isKeyed)?.[1])
   if (keyed === undefined || other === undefined || priorityOf(keyed) !== priorityOf(other)) return free[0]?.[1]
   const isByAge = keyed.isDead && other.isDead
@@ -160,6 +171,8 @@ export function countTurn(model: ModelState, message: ModelMessage): void {
   const { queue } = message
   const group = groupOf(message)
   queue.turns.set(group, ++queue.lastTurn)
+  const customer = queue.customers?.get(group)
+  if (customer !== undefined) queue.turns.set(customer, queue.lastTurn)
   queue.deliveryTimes.push({ atMs: model.timeMs }, ...(hasKey(message) ? [{ atMs: model.timeMs, key: group }] : []))
   forgetUnlimited(model, queue)
 }

@@ -103,7 +103,9 @@ export interface ModelMessage {
 /** What a message in a queue counts toward the quota `diskBytes`. */
 export interface ModelUsage {
   readonly quotaOwner: string
+  /** 0 if the usage only names the customer of a key. */
   readonly bytes: number
+  readonly isOfCustomer?: boolean
 }
 
 export interface ModelTrail {
@@ -223,6 +225,8 @@ export interface ModelQueue {
   hasZeroTtl?: boolean
   /** Keys, and priorities of messages without a key. The one with the lowest number is next (round-robin.ts). */
   readonly turns: Map<string, number>
+  /** The customer whose turn a key shares, by the key's group. `turns` also has the turns of the customers. */
+  customers?: Map<string, string | undefined>
   lastTurn: number
   /** What counts for the rate of the queue, and, with a key, for the rate of this key. */
   deliveryTimes: { readonly atMs: number; readonly key?: string }[]

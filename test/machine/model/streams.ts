@@ -12,6 +12,7 @@ import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { has, maySubscribe, streamDeleted } from './permissions.ts'
 import { retentionWithPolicies } from './policies.ts'
+import { nameOf } from './principals.ts'
 import { isProtectedStream, wouldDelete } from './protected-messages.ts'
 import { deleteQueue, endOverride, isTarget } from './queues.ts'
 import { excessOf, excessOfStream, hasDiskQuota } from './quotas.ts'
@@ -322,7 +323,8 @@ export function storeIn(
 }
 
 function append(model: ModelState, stream: ModelStream, partition: ModelPartition, message: LoggedMessage): void {
-  const quotaOwner = isStore(stream) || hasDiskQuota(model, message.quotaOwner) ? message.quotaOwner : undefined
+  const ofStream = hasDiskQuota(model, message.quotaOwner) ? nameOf(message.quotaOwner) : undefined
+  const quotaOwner = isStore(stream) ? message.quotaOwner : ofStream
   partition.messages.push({ ...message, quotaOwner, timeMs: model.timeMs, wallMs: model.wallMs })
   model.changedStreams.add(stream)
   retain(model, stream, AGE_SLACK_MS)

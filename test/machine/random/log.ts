@@ -14,6 +14,7 @@ import { omissions } from '../../../wire/model/job.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { fc } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
+import { CUSTOMERS } from '../model/principals.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { drawCommand } from './commands.ts'
@@ -26,7 +27,7 @@ import { redeliveryFrame } from './redelivery.ts'
 import { fireFrame } from './schedules.ts'
 import { attributeValues, drawAttributes } from './settings.ts'
 import { drawKeyWrite, streamOf } from './streams.ts'
-import { CUSTOMERS, USERS } from './users.ts'
+import { USERS } from './users.ts'
 
 const TOPICS = ['x.y', 'x.y', 'x.y', 'x.z', 'x.z', 'w', 'x', 'x.z.z', 'not good']
 const SESSIONS_MAX = 7

@@ -162,6 +162,11 @@ function* firstCustomers(model: Model): Iterable<TestFrame> {
       { type: 'pauseSchedule', schedule: 'b.c' },
       { type: 'move', queue: `b.${sub}`, to: 'a', perSecond: 1 },
     ])
+    const session = model.sessions.at(-1)
+    if (session?.to === undefined) continue
+    const stamp = { session: session.id, epoch: session.to.epoch, seen: 0, sequence: session.lastSequence + 1 }
+    const attributes = [1, 2, 1].map((number) => ({ key: `${sub}.${number}` }))
+    yield { kind: 'publish', ...stamp, topics: ['#a', '#a', '#a'], attributes }
   }
 }
 

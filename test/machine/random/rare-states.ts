@@ -125,6 +125,22 @@ function expired(queue: string): DirectedEntry[] {
 /** `reaches` matches the descriptions of cases in coverage.ts. Random settings may keep a scene from its goal. */
 export const scenes: readonly { readonly reaches: RegExp; readonly entries: readonly DirectedEntry[] }[] = [
   {
+    reaches: /customer/,
+    entries: [
+      entry(function* ({ control }, model) {
+        yield control({ type: 'configureQueue', queue: 'orders', settings: { maxAttempts: 1 } })
+        const rights = { write: ['orders', 'own.{{sub}}'] }
+        yield control({ type: 'setUser', user: 'shop', rights, quotas: { diskBytes: 2000 } })
+        for (const sub of ['c', 'y']) {
+          const { publish } = yield* newSender(model, `shop sub=${sub}`)
+          for (const number of [1, 2, 3]) yield publish(['#orders'], { key: `${sub}.${number}` })
+        }
+      }),
+      consumed('orders'),
+      failure('orders'),
+    ],
+  },
+  {
     reaches: /^a suspect/,
     entries: [filled('poison', {}), ...crashed('poison'), ...crashed('poison'), consumed('poison'), failure('poison')],
   },

@@ -20,8 +20,6 @@ import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
 export const USERS = ['ann', 'bob', 'ann', undefined, undefined]
-/** From machine version 10 on, these open sessions too. The last one lacks the claim. */
-export const CUSTOMERS = ['bob sub=c', 'bob sub=y', 'eve sub=c', 'ann sub=y', 'bob #digest']
 const NAMES = ['ann', 'bob', 'bob', 'eve', 'eve', 'no:body']
 const DIGESTS = ['1', '2', '3'].map((digit) => digit.repeat(64))
 const ALL: UserRights = { queues: ['#'], publish: ['#'], subscribe: ['#'], respond: ['#'], manage: true, admin: true }

@@ -1,7 +1,7 @@
 /**
  * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
  * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave,
- * a message that counts toward a quota, a flow, a stream that is no longer compacted, and a bucket with a pending deletion.
+ * a message that counts toward a quota, a customer's key, a flow, a stream that is no longer compacted, and a bucket with a pending deletion.
  */
 import { Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
@@ -28,6 +28,7 @@ export const SHARING_SECTIONS = [
   Section.blocked,
   Section.flows,
   Section.virtualHostMetadata,
+  Section.customerKeys,
 ]
 
 const commands: ControlCommand[] = [
@@ -47,6 +48,7 @@ const commands: ControlCommand[] = [
   { type: 'declareStream', stream: 'charged', retention: {}, bind: ['charged'] },
   { type: 'declareStream', stream: 'charged.keys', retention: {}, bind: ['charged'], compacted: true },
   { type: 'declareStream', stream: 'cleaned', retention: {}, bind: ['charged'], compacted: true },
+  { type: 'setUser', user: 'buyer', rights: { write: ['later', 'own.{{sub}}'] } },
   { type: 'addVirtualHost', virtualHost: 'described', metadata: { description: 'd' } },
 ]
 
@@ -86,6 +88,11 @@ export function withSharing(checkpoint: Restart): Restart {
     topics: ['#later', '#later'],
     flow: flatTree(2),
   })
+  if (checkpoint.version >= 11) {
+    const buyer = generateId(index, frames.length)
+    const order = { sequence: 1, topics: ['#later'], attributes: { key: 'ann' } }
+    frames.push(opening(13, 'buyer sub=ann'), { kind: 'publish', session: buyer, epoch: buyer, seen: 0, ...order })
+  }
   const payer = generateId(index, frames.length)
   frames.push(opening(10, 'payer'), {
     kind: 'publish',
@@ -164,6 +171,8 @@ export function withReleasedSegment(checkpoint: Restart): Restart {
   ]
   apply(...last.map((command, i): TestFrame => ({ kind: 'control', ...stamp, sequence: 4 + i, command })))
   if (machine.version >= 10) machine.inspect(({ senders }) => senders.add(session, 'trusting sub=ann'))
+  if (machine.version >= 11)
+    machine.inspect(({ usage }) => usage.allowances.set('trusting sub=ann', { queues: { amount: 2, limit: 3 } }))
   const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
   return read
 }

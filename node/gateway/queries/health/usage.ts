@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import { DEAD_LETTERS } from '../../../../wire/model/names.ts'
-import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
+import { hasClaims, userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import { IDENTITY_QUOTAS, QUOTAS, type UsageLocation, type UserUsage } from '../../../../wire/model/quotas.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Machine } from '../../../machine/index.ts'
@@ -13,6 +13,8 @@ import type { QueryPermissions } from '../permissions.ts'
  * and gives only a total for each kind of the remaining places.
  */
 const NAMED_MAX = 1_000
+/** The number of customers that the answer names for each quota. */
+const CUSTOMERS_MAX = 5
 
 export function* usageOf(
   machine: Machine,
@@ -26,10 +28,20 @@ export function* usageOf(
     const limit = limits[quota]
     return limit === undefined ? [] : [{ quota, limit }]
   })
-  const ofIdentity = { user, ...(identityQuotas.length > 0 && { identityQuotas }) }
   // The totals would show one customer what the others do.
   const { session } = permissions
-  if (hasClaims(session.principal) && !session.may('observe')) return { ...ofIdentity, quotas: [], locations: [] }
+  const seesOnlyItself = hasClaims(session.principal) && !session.may('observe')
+  // Those who log in with the user's password have no claims, but must not learn who its customers are.
+  const seen = session.may('observe')
+    ? machine.usage.largestCustomers(CUSTOMERS_MAX)
+    : machine.usage.ofCustomer(session.principal)
+  const customers = seen.filter(({ principal }) => userNameOf(principal) === user)
+  const ofIdentity = {
+    user,
+    ...(identityQuotas.length > 0 && { identityQuotas }),
+    ...(customers.length > 0 && { customers }),
+  }
+  if (seesOnlyItself) return { ...ofIdentity, quotas: [], locations: [] }
   const used = machine.users.usage(user)
   const quotas = QUOTAS.flatMap((quota) => {
     const limit = limits[quota]

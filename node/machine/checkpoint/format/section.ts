@@ -22,6 +22,8 @@ export const Section = {
   sessionUsers: 38,
   /** Since machine version 10. */
   senders: 142,
+  /** Since machine version 11. */
+  allowances: 143,
   sessions: 4,
   attachments: 5,
   outcomes: 6,
@@ -47,6 +49,8 @@ export const Section = {
   /** The times at which unused queues are deleted. */
   idleExpiry: 52,
   keys: 32,
+  /** The keys that share the turn of a customer. Since machine version 11. */
+  customerKeys: 144,
   /** The recent deliveries of rate-limited queues and keys. */
   bursts: 34,
   consumers: 10,

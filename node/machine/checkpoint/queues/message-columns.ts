@@ -11,7 +11,8 @@
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
  *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source |
- *     movedFrom | maxAttempts | stream, partition and signed offsetBase | quota owner and bytes of the usage
+ *     movedFrom | maxAttempts | stream, partition and signed offsetBase | quota owner and bytes of the usage, and
+ *     since machine version 11 its isOfCustomer
  *
  * Each of the parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024,
  * 2048, 4096, 16384, 32768 and 8192, in this order.
@@ -197,6 +198,7 @@ export class MessageColumnWriter {
     if (usage !== undefined) {
       out.text(usage.quotaOwner)
       out.number(usage.bytes)
+      if (rulesOf(this.#format.machineVersion).widensShares) out.number(Number(usage.isOfCustomer))
     }
   }
 }
@@ -350,7 +352,9 @@ export class MessageColumnReader {
         : undefined,
       usage: undefined,
     })
-    return hasFlag(flags, USAGE) ? withUsage(metadata, this.#usage.ofMessage(from.text(), from.integer()))! : metadata
+    if (!hasFlag(flags, USAGE)) return metadata
+    const { widensShares } = rulesOf(this.#format.machineVersion)
+    return withUsage(metadata, this.#usage.ofMessage(from.text(), from.integer(), widensShares && from.flag()))!
   }
 
   #readRecord(from: ChunkReader): DeadLetterRecord {

@@ -241,7 +241,7 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
     const rejection = excessOfCharacters(state, user, group, characters, addedCharacters)
     if (rejection !== undefined) return rejection
   }
-  for (const [creator, count] of addedByCreator) {
+  for (const [creator, count] of [...addedByCreator, ...addedByCreator.byPrincipal]) {
     const rejection = quotaRejection(state, creator, 'committedOffsets', count)
     if (rejection !== undefined) return rejection
   }

@@ -13,6 +13,7 @@ import {
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { PlannedUsage } from '../../state/usage/planned.ts'
+import { isSameUser } from '../../state/usage/quota-owners.ts'
 import { REGISTRATION_KEY } from '../frameworks/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { type Draft, dropIfEmpty, heapOf } from './drafts.ts'
@@ -81,8 +82,8 @@ export class NetChange {
     this.heapBytes += counted(name, heapBytes)
     this.exactHeapBytes += heapBytes
     const { quotaOwner } = this.state.usage
-    if (quotaOwner !== undefined && this.ownerOf(draft) === quotaOwner) {
-      const own = row?.quotaOwner === quotaOwner ? row : undefined
+    if (quotaOwner !== undefined && isSameUser(this.ownerOf(draft), quotaOwner)) {
+      const own = isSameUser(row?.quotaOwner, quotaOwner) ? row : undefined
       this.ownKeys += counted(name, Number(value !== undefined) - Number(own !== undefined))
       this.ownBytes += counted(name, sizeOf(name, value) - (own?.bytes ?? 0))
     }

@@ -4,24 +4,31 @@
  */
 
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
-import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
-import { roundedSize, withUsage } from '../../backlog/message-metadata.ts'
+import { hasClaims, userNameOf } from '../../../../wire/model/permissions/principal.ts'
+import { type MessageMetadata, roundedSize, withUsage } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf, withMetadata } from '../../backlog/order-key.ts'
 import { MESSAGE_OVERHEAD_BYTES, type MessageUsage } from '../../base/message-usage.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import type { State } from '../state.ts'
 
-/**
- * Returns the user's name if the user has a quota on messages or Redis values. Otherwise returns undefined, so that no
- * usage is tracked.
- */
-export function quotaOwnerOf({ users }: State, user: string | undefined): string | undefined {
-  const quotas = user ? users.get(user)?.quotas : undefined
+/** Returns the name under which the things that this principal causes are counted. */
+export function accountOf({ rules }: State, principal: string): string {
+  return rules.widensShares ? principal : userNameOf(principal)
+}
+
+/** Whether both quota owners are of the same user. Overwriting a value of that user adds only the difference. */
+export function isSameUser(owner: string | undefined, other: string): boolean {
+  return owner === other || (owner !== undefined && userNameOf(owner) === userNameOf(other))
+}
+
+/** Returns the principal's account if its user has a quota on messages or Redis values. Otherwise no usage is tracked. */
+export function quotaOwnerOf(state: State, user: string | undefined): string | undefined {
+  const quotas = user ? state.users.get(user)?.quotas : undefined
   if (quotas === undefined) return undefined
   const { diskBytes, redisKeys, redisBytes, queuedMessages, delayedMessages } = quotas
   return (diskBytes ?? redisKeys ?? redisBytes ?? queuedMessages ?? delayedMessages) === undefined
     ? undefined
-    : userNameOf(user!)
+    : accountOf(state, user!)
 }
 
 /**
@@ -52,7 +59,16 @@ export function bytesOfCopies(size: number, queues: number, streams: number): nu
 
 /** Returns what a queued message counts toward its owner's quotas, or undefined if no such quota applies. */
 export function usageInQueue(state: State, quotaOwner: string | undefined, size: number): MessageUsage | undefined {
-  return hasDiskQuota(state, quotaOwner) ? state.usage.ofMessage(quotaOwner, bytesInQueue(size)) : undefined
+  if (!hasDiskQuota(state, quotaOwner)) return undefined
+  return state.usage.ofMessage(quotaOwner, bytesInQueue(size), state.rules.widensShares && hasClaims(quotaOwner))
+}
+
+/** Records the customer who publishes a message with a key, also without a quota, since its keys share one turn. */
+export function withCustomer(state: State, metadata: MessageMetadata | undefined): MessageMetadata | undefined {
+  const { sender } = state.usage
+  if (metadata?.key === undefined || sender === undefined || !hasClaims(sender) || !state.rules.widensShares)
+    return metadata
+  return withUsage(metadata, state.usage.ofMessage(sender, 0, true))
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Keeps the counters of usage.ts current while streams and stores change. */
+import { userNameOf } from '../../../../wire/model/permissions/principal.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { Subtotal } from '../../base/tally.ts'
 import { messagePosition } from '../../entry/entry.ts'
@@ -85,15 +86,24 @@ function setCount(
   if (name === 'keys' || name === 'storeBytes') usage.cluster[name] += change
 }
 
-/** Charges messages that were just appended to a partition to their user's quota `diskBytes`, if there is one. */
-export function countAppended({ state, index, frame }: ApplyContext, partition: Partition, range: LoggedRange): void {
+/**
+ * Charges messages that were just appended to a partition to their user's quota `diskBytes`, if there is one. Only dead
+ * letters count for a customer, since the spans of all customers' appends would take too much memory.
+ */
+export function countAppended(
+  { state, index, frame }: ApplyContext,
+  partition: Partition,
+  range: LoggedRange,
+  isDeadLetter = false,
+): void {
   if (!hasDiskQuota(state, range.quotaOwner)) return
-  partitionUsageOf(state, partition).add(range.quotaOwner, partition.next, usageOfRange(range))
+  const quotaOwner = isDeadLetter ? range.quotaOwner : userNameOf(range.quotaOwner)
+  partitionUsageOf(state, partition).add(quotaOwner, partition.next, usageOfRange(range))
   if (!partition.cleaning?.isActive) return
   // Only messages of the current frame have a known session. Messages that are appended later, as after a delay, do
   // not.
   const isOfFrame = range.index === index && range.position >= messagePosition(frame, 0)
-  partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, range.quotaOwner, partition.next)
+  partition.cleaning.attribute(isOfFrame ? state.usage.session : undefined, quotaOwner, partition.next)
 }
 
 export function partitionUsageOf({ usage }: State, partition: Partition): PartitionUsage {

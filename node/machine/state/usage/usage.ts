@@ -3,8 +3,9 @@
  * recomputed when a checkpoint is restored. Queues and connections are counted in `Users` instead, and each protocol
  * counts its own objects.
  */
+import type { Quota } from '../../../../wire/model/quotas.ts'
 import type { MessageUsage } from '../../base/message-usage.ts'
-import { PrincipalTally, type Subtotal, UserTally } from '../../base/tally.ts'
+import { type Subtotal, Tally, UserTally } from '../../base/tally.ts'
 
 /** The cache of `MessageUsage` objects is cleared when it reaches this size. */
 const USAGES_CACHED_MAX = 2 ** 14
@@ -26,10 +27,17 @@ export class StreamUsage {
   delayedMessages: Subtotal | undefined
 }
 
+/** What a customer had of a quota when that got shares. It is valid unless the quota is lowered below `limit`. */
+interface Allowance {
+  readonly amount: number
+  readonly limit: number
+}
+
 export class Usage {
   // The following counters are keyed by the quota owner of each message or value.
-  readonly diskBytes = new PrincipalTally()
-  readonly queuedMessages = new PrincipalTally()
+  readonly diskBytes = new UserTally()
+  readonly queuedMessages = new UserTally()
+  readonly deadLetters = new Tally()
   readonly delayedMessages = new UserTally()
   readonly redisKeys = new UserTally()
   readonly redisBytes = new UserTally()
@@ -45,6 +53,8 @@ export class Usage {
   readonly responders = new UserTally()
   /** The cluster-wide usage that counts toward the limits `storeKeys` and `storeBytes`. */
   readonly cluster = { keys: 0, storeBytes: 0 }
+  /** By customer (../shares.ts). Unlike the counters, checkpoints store them. They never change after the upgrade. */
+  allowances = new Map<string, { [Q in Quota]?: Allowance }>()
   /**
    * The quota owner of the messages in the frame that is being applied (quota-owners.ts). It is undefined between
    * frames, and so is not part of the state.
@@ -58,12 +68,13 @@ export class Usage {
   readonly #usages = new Map<string, Map<number, MessageUsage>>()
   #cached = 0
 
-  ofMessage(quotaOwner: string, bytes: number): MessageUsage {
-    const known = this.#usages.get(quotaOwner)?.get(bytes)
+  ofMessage(quotaOwner: string, bytes: number, isOfCustomer = false): MessageUsage {
+    const key = 2 * bytes + Number(isOfCustomer)
+    const known = this.#usages.get(quotaOwner)?.get(key)
     if (known !== undefined) return known
     if (++this.#cached % USAGES_CACHED_MAX === 0) this.#usages.clear()
-    const usage = { quotaOwner, bytes, total: this.diskBytes, messages: this.queuedMessages }
-    this.#usages.set(quotaOwner, (this.#usages.get(quotaOwner) ?? new Map<number, MessageUsage>()).set(bytes, usage))
+    const usage = { quotaOwner, bytes, isOfCustomer, totals: this }
+    this.#usages.set(quotaOwner, (this.#usages.get(quotaOwner) ?? new Map<number, MessageUsage>()).set(key, usage))
     return usage
   }
 }

@@ -1,6 +1,6 @@
 /** Consumer groups of streams in memory. The machine is restored from a checkpoint after every entry. */
 import { expect, it } from 'vitest'
-import { usageOf } from '../../../../node/machine/state/quotas.ts'
+import { usageOf } from '../../../../node/machine/state/usage/counters.ts'
 import { NO_ARRAY } from '../../../../node/redis-keyspace/base/replies.ts'
 import { Protocol, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
