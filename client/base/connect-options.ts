@@ -13,7 +13,8 @@ import { CLIENT_TLS_OPTIONS, type ClientTlsOptions, checkClientTls } from './tls
 /** Options of `connect`. An unknown option or an invalid value fails with `Validation`. */
 export interface ConnectOptions {
   /**
-   * Addresses of nodes of one cluster: `ws://host:port`, or `wss://host:port` with TLS. One reachable node is enough.
+   * Addresses of nodes of one cluster: `ws://host:port`, or `wss://host:port` with TLS. One reachable node is enough,
+   * and so is the address of a load balancer. A proxy's prefix ends in a slash: `wss://shop.example/mq/`.
    *
    * Default: the environment variable `MESHMQ_SERVERS` (separated by commas; only in Node), or else the cluster that
    * `meshmq dev` starts on this machine.

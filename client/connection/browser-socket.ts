@@ -1,4 +1,5 @@
 /** The client's socket for browsers, on the global WebSocket. */
+import { pathHint } from './connect-diagnosis.ts'
 import { clientUrl } from './server-url.ts'
 import type { Socket, SocketHandlers } from './socket.ts'
 
@@ -45,5 +46,5 @@ function neverOpened(url: string): string {
   if (reached.has(url)) return 'the node cannot be reached'
   const origin = globalThis.location?.origin
   const page = origin === undefined ? 'this page' : `pages from ${origin}`
-  return `no connection, and the browser does not say why: no node listens there, or the node refuses ${page} (its option \`origins\`)`
+  return `no connection, and the browser does not say why: no node listens there, or the node refuses ${page} (its option \`origins\`)${pathHint(url)}`
 }

@@ -1,6 +1,12 @@
 /** Explains why a socket never opened, and what the user can check. */
 
 import { errorText } from '../../wire/error-text.ts'
+import { prefixOf } from './server-url.ts'
+
+/** Returns a remark to append to an error if the server's path may be a prefix without its final slash. */
+export function pathHint(server: string): string {
+  return prefixOf(server) === undefined ? "; if the address's path is a proxy's prefix, end it with a slash" : ''
+}
 
 export function httpProblem(status: number | undefined): string {
   const answer = `HTTP ${status} in place of a WebSocket`

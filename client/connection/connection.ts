@@ -26,7 +26,7 @@ import { meshErrorOf } from '../base/errors.ts'
 import type { StatusFeed } from '../base/status.ts'
 import { Dialer } from './dialer.ts'
 import { DrainingSocket } from './draining-socket.ts'
-import { Handover } from './handover.ts'
+import { Handover, handoverOrder } from './handover.ts'
 import { Heartbeat, type Silence } from './heartbeat.ts'
 import { LoginRefusals } from './login-refusals.ts'
 import { ServerErrors } from './server-errors.ts'
@@ -116,6 +116,8 @@ export class Connection {
   #handover: Handover | undefined
   /** True if the node is stopping and no other server accepts the client. */
   #isLeaving = false
+  /** How many `leave` frames the stopping node has yet to answer. */
+  #openLeaves = 0
   #server = 0
   /** The number of failed attempts to connect since the last stable connection. It determines the reconnect backoff. */
   #attempts = 0
@@ -382,16 +384,14 @@ export class Connection {
     if (this.#state !== 'attached' || this.#handover !== undefined || this.#isLeaving) return
     const { servers, logger } = this.#settings
     logger.info('the node stops', { server: this.#socket!.url, graceMs })
-    const first = this.#anyOf(servers.length - 1)
-    const others = servers.slice(1).map((_, i) => {
-      return (this.#server + 1 + ((first + i) % (servers.length - 1))) % servers.length
-    })
+    const order = handoverOrder(servers.length, this.#socket!, this.#anyOf(servers.length - 1))
+    this.#openLeaves = 0
     const callbacks = this.#callbacks
-    this.#handover = new Handover(others, this.#clock, {
+    this.#handover = new Handover(order, this.#clock, {
       dial: (server, socketCallbacks) => this.#openServerSocket(server, socketCallbacks),
       pauseSending: (done) => callbacks.pauseSending(done),
       resumeSending: (wasHelloSent) => callbacks.resumeSending(wasHelloSent),
-      leave: () => this.send(encodeSessionFrame(FrameKind.leave, { ends: false })),
+      leave: () => this.#leave(false),
       hello: () => callbacks.hello(),
       arrived: (socket, welcome) => this.#arrived(socket, welcome),
       failed: (server, error) => this.#serverErrors.add(server, error),
@@ -400,7 +400,14 @@ export class Connection {
     this.#tokens.refresh(() => this.#handover?.start())
   }
 
+  #leave(ends: boolean): void {
+    this.#openLeaves++
+    this.send(encodeSessionFrame(FrameKind.leave, { ends }))
+  }
+
   #parted(): void {
+    // The answer to the `leave` of a failed attempt says nothing about the frames that were sent since.
+    if (--this.#openLeaves > 0) return
     this.#handover?.parted()
     const socket = this.#socket
     if (!this.#isLeaving) return
@@ -435,7 +442,7 @@ export class Connection {
     // With `reconnect: false` the client closes when this socket does, so it stays on the stopping node to the end.
     if (this.#settings.reconnect === false) return
     this.#isLeaving = true
-    this.send(encodeSessionFrame(FrameKind.leave, { ends: true }))
+    this.#leave(true)
   }
 
   #lost(error: MeshError, how: 'close' | 'terminate' | 'none'): void {

@@ -10,8 +10,8 @@
  * 4. After `welcome` the client uses the new socket. It reads the old one until the node closes it
  *    (draining-socket.ts).
  *
- * If a server does not accept the client, sending resumes on the old socket, and the next server is tried. No server is
- * tried twice.
+ * If a server does not accept the client, sending resumes on the old socket, and the next server is tried. The client's
+ * present address comes last, since it may be that of a load balancer.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
@@ -30,6 +30,20 @@ const ATTEMPT_MS = 2_000
  * longer, for example because of an election, the handover continues, and unconfirmed settles are resent.
  */
 const PAUSE_MS_MAX = 1_000
+/**
+ * How often a handover dials the client's present address. A balancer may choose the stopping node again, which refuses
+ * at once. If the address is that node's own, these attempts are all that the client wastes.
+ */
+const REDIALS_MAX = 6
+
+/**
+ * Returns the indexes of the servers in the order in which a handover tries them. It begins at the `first` of the other
+ * servers. A client in its node's process has no address that could lead elsewhere.
+ */
+export function handoverOrder(count: number, present: ServerSocket, first: number): number[] {
+  const others = Array.from({ length: count - 1 }, (_, i) => (present.server + 1 + ((first + i) % (count - 1))) % count)
+  return present.isInProcess ? others : [...others, ...Array<number>(REDIALS_MAX).fill(present.server)]
+}
 
 export interface HandoverCallbacks {
   /** Starts to open a socket to the server with this index. Throws MeshError if its address cannot be opened. */
@@ -56,7 +70,7 @@ export class Handover {
   readonly #callbacks: HandoverCallbacks
   readonly #clock: Clock
   /** The indexes of the servers that may take the session over, in the order in which they are tried. */
-  readonly #servers: number[]
+  #servers: number[]
   #socket: ServerSocket | undefined
   #stage: Stage = 'over'
   #cancelAttempt = () => {}
@@ -73,6 +87,8 @@ export class Handover {
     if (server === undefined) return this.#callbacks.allFailed()
     this.#stage = 'opening'
     this.#cancelAttempt = this.#clock.setTimer(ATTEMPT_MS, () => {
+      // There is no time to wait for a silent address twice.
+      this.#servers = this.#servers.filter((each) => each !== server)
       this.#failed(new MeshError('NoQuorum', `no welcome within ${ATTEMPT_MS} ms`, { outcome: 'not-applied' }))
     })
     try {

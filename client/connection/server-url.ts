@@ -1,9 +1,11 @@
 /** Parses the addresses of servers, and redacts their secrets. */
 import { MeshError } from '../../wire/errors.ts'
 
+const CLIENT_PATH = /\/client\/?$/
+
 /**
- * Returns the WebSocket URL for a server's address, with the path /client unless the address has another one. Throws
- * MeshError Validation unless it is a ws:// or wss:// URL.
+ * Returns the WebSocket URL for a server's address. A path that ends in a slash is the prefix under which a proxy serves
+ * the nodes, and gets `client` appended. Throws MeshError Validation unless it is a ws:// or wss:// URL.
  */
 export function clientUrl(server: string): string {
   const url = URL.canParse(server) ? new URL(server) : undefined
@@ -13,8 +15,18 @@ export function clientUrl(server: string): string {
       `'${shownServer(server)}' is not the address of a server: write ws://host:port or wss://…`,
     )
   }
-  if (url.pathname === '/') url.pathname = '/client'
+  if (url.pathname.endsWith('/') && !CLIENT_PATH.test(url.pathname)) url.pathname += 'client'
   return url.href
+}
+
+/**
+ * Returns the path under which the server's address has the routes of a node, with its final slash. Undefined if the
+ * address has a path of its own for the WebSocket, which tells nothing about the other routes.
+ */
+export function prefixOf(server: string): string | undefined {
+  const { pathname } = new URL(server)
+  const prefix = pathname.replace(CLIENT_PATH, '/')
+  return prefix.endsWith('/') ? prefix : undefined
 }
 
 /**

@@ -6,7 +6,7 @@ import type { ClientTlsOptions } from '../base/tls-options.ts'
 import { soon } from '../ws/flush-queue.ts'
 import { FrameWriter } from '../ws/frame-writer.ts'
 import { readSmallFrames } from '../ws/read-small-frames.ts'
-import { httpProblem, networkProblem } from './connect-diagnosis.ts'
+import { httpProblem, networkProblem, pathHint } from './connect-diagnosis.ts'
 import { clientUrl } from './server-url.ts'
 import type { Socket, SocketHandlers } from './socket.ts'
 
@@ -56,7 +56,7 @@ function open(url: string, handlers: SocketHandlers, tls: ClientTlsOptions | und
     reason ||= networkProblem(error)
   })
   socket.on('unexpected-response', (_, { statusCode }) => {
-    reason = httpProblem(statusCode)
+    reason = httpProblem(statusCode) + pathHint(url)
     socket.terminate()
   })
   socket.on('close', (code, text) => handlers.onClose(reason || text.toString() || `closed with code ${code}`))

@@ -9,6 +9,7 @@ import { type IncomingMessage, request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import type { SecureContextOptions } from 'node:tls'
 import { tlsProblem } from '../../../client/connection/connect-diagnosis.ts'
+import { prefixOf } from '../../../client/connection/server-url.ts'
 import type { ClientTlsOptions } from '../../../client/index.ts'
 import { type ErrorCode, errorKinds, isErrorCode, MeshError, type Outcome } from '../../../wire/errors.ts'
 
@@ -23,7 +24,7 @@ const PASSWORD_TIMEOUT_MS = 10_000
 /** TCP keep-alive probes stop firewalls from dropping the idle connection of a long membership change. */
 const KEEP_ALIVE_MS = 30_000
 
-/** The response to a cluster operation. A node that is not the leader puts the leader's address in `location`. */
+/** The response to a cluster operation. A node that cannot forward it puts the leader's address in `location`. */
 export interface ChangeAnswer extends AdminAnswer {
   readonly location: string | undefined
 }
@@ -37,9 +38,17 @@ export interface AdminCaller {
   readonly tls?: ClientTlsOptions | undefined
 }
 
-/** Sends a GET. `url` is the node's WebSocket URL. Resolves with undefined if no JSON response arrives in time. */
-export function fetchAdmin(url: string, path: string, caller: AdminCaller = {}): Promise<AdminAnswer | undefined> {
-  const timeoutMs = caller.user === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS
+/**
+ * Sends a GET. `url` is the node's WebSocket URL, and `waitsMs` is how long the node may itself wait for others. Resolves
+ * with undefined if no JSON response arrives in time.
+ */
+export function fetchAdmin(
+  url: string,
+  path: string,
+  caller: AdminCaller = {},
+  waitsMs = 0,
+): Promise<AdminAnswer | undefined> {
+  const timeoutMs = waitsMs + (caller.user === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS)
   return exchange(url, path, { method: 'GET', timeoutMs, caller })
 }
 
@@ -63,7 +72,9 @@ interface AdminRequest {
 
 async function exchange(url: string, path: string, adminRequest: AdminRequest): Promise<ChangeAnswer | undefined> {
   try {
-    const response = await send(new URL(path, url.replace(/^ws/, 'http')), adminRequest)
+    const base = new URL(url.replace(/^ws/i, 'http'))
+    base.pathname = prefixOf(url) ?? '/'
+    const response = await send(new URL(`.${path}`, base), adminRequest)
     const chunks: Buffer[] = []
     for await (const chunk of response as AsyncIterable<Buffer>) chunks.push(chunk)
     const { statusCode = 0, headers } = response

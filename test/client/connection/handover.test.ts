@@ -253,7 +253,7 @@ describe('deliveries during a handover', () => {
 describe('a handover that does not succeed at once', () => {
   const servers = ['ws://a:1', 'ws://b:2', 'ws://c:3', 'ws://d:4']
 
-  it('tries each other server once, each for two seconds at most, while the old socket serves', async () => {
+  it('tries each other server once and then its own, each for two seconds at most, while the old socket serves', async () => {
     const scene = await connected({ servers }, (_, clock) => clock.rolls.push(0, 0))
     const { node, client, clock } = scene
     const old = await goodbye(scene)
@@ -270,7 +270,9 @@ describe('a handover that does not succeed at once', () => {
     await clock.advance(1_999)
     expect(node.socket.ended).toBeUndefined()
     await clock.advance(1)
-    expect(node.sockets.map(({ url }) => url)).toEqual(servers)
+    expect(node.sockets.map(({ url }) => url)).toEqual([...servers, servers[0]])
+    await clock.advance(2_000)
+    expect(node.sockets).toHaveLength(5)
     expect(node.socket.ended).toBe('closed')
     expect(node.leaves.slice(-1)).toEqual([{ ends: true }])
   })
@@ -315,8 +317,46 @@ describe('a handover that does not succeed at once', () => {
   })
 })
 
+describe('a client behind a balancer', () => {
+  const behind = () =>
+    connected({ servers: ['ws://a:1'] }, (node) => {
+      node.auto.part = false
+    })
+
+  it('dials its address until another node answers, and waits for the answer to its last leave', async () => {
+    const scene = await behind()
+    const { node, client, clock } = scene
+    const events = collect(client.status())
+    const old = await goodbye(scene)
+    await opens(scene)
+    node.socket.fault('Draining')
+    await clock.settle()
+    await opens(scene)
+    old.parted()
+    await clock.settle()
+    expect(node.hellos).toHaveLength(1)
+    old.parted()
+    await clock.settle()
+    node.socket.welcome()
+    await clock.settle()
+    expect(node.leaves).toEqual([{ ends: false }, { ends: false }])
+    expect(events).toMatchObject([{ type: 'connected' }])
+  })
+})
+
 describe('a client without another server', () => {
   const alone = (prepare?: (node: ScriptedNode) => void) => connected({ servers: ['ws://a:1'] }, prepare)
+
+  /** The address leads to no other node in six attempts. */
+  async function lastGoodbye(scene: Pick<Scene, 'node' | 'clock'>): Promise<ScriptedSocket> {
+    const old = await goodbye(scene)
+    for (let i = 0; i < 6; i++) {
+      expect(scene.node.socket).not.toBe(old)
+      scene.node.socket.break()
+      await scene.clock.settle()
+    }
+    return old
+  }
 
   it.each(['answer', 'reply'])(
     'takes no more requests, closes the socket after the last %s, and reconnects',
@@ -329,7 +369,7 @@ describe('a client without another server', () => {
       await clock.settle()
       const old = node.socket
       old.requested([['t1', 'b', bytesOf(7)]])
-      await goodbye(scene)
+      await lastGoodbye(scene)
       expect(node.leaves).toEqual([{ ends: true }])
       const later = watched(client.request('a', 2))
       await clock.settle()
@@ -360,7 +400,7 @@ describe('a client without another server', () => {
     void client.respond('b', () => new Promise((resolve) => (answer = resolve)))
     await clock.settle()
     node.socket.requested([['t1', 'b', bytesOf(7)]])
-    const old = await goodbye(scene)
+    const old = await lastGoodbye(scene)
     old.break()
     await clock.advance(100)
     await opens(scene)
@@ -378,7 +418,7 @@ describe('a client without another server', () => {
     const { node, client, clock } = scene
     void client.request('a', 1).catch(() => {})
     await clock.settle()
-    const old = await goodbye(scene)
+    const old = await lastGoodbye(scene)
     const [first] = [watched(client.publish('a', 1))]
     await clock.settle()
     old.confirm(1)
@@ -399,7 +439,7 @@ describe('a client without another server', () => {
 
   it('keeps its socket to the end if it may not reconnect', async () => {
     const scene = await connected({ servers: ['ws://a:1'], reconnect: false })
-    const old = await goodbye(scene)
+    const old = await lastGoodbye(scene)
     await scene.clock.advance(1_000)
     expect(scene.node.leaves).toEqual([])
     expect(old.ended).toBeUndefined()

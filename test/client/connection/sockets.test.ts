@@ -106,6 +106,17 @@ describe.each(adapters)('the socket of %s', (_, openSocket, prepare) => {
     expect(events).toEqual(['open', 'frame a0', 'frame a1', 'frame a2', 'close moved away'])
   })
 
+  it.each([
+    ['/mq/', '/mq/client'],
+    ['/mq/?key=1', '/mq/client?key=1'],
+    ['/mq/client', '/mq/client'],
+    ['/client/', '/client/'],
+  ])('opens the path %s as %s', async (given, path) => {
+    const accepted = once(server, 'connection')
+    opened(openSocket, url + given)
+    expect((await accepted)[1].url).toBe(path)
+  })
+
   it('writes all pending frames before a graceful close', async () => {
     const accepted = once(server, 'connection')
     const { events, socket } = opened(openSocket, `${url}/other`)
