@@ -36,6 +36,7 @@ interface CliOptions {
   readonly run?: readonly string[]
   readonly check?: string
   readonly embedded?: boolean
+  readonly balancer?: boolean
   readonly port?: number
   readonly seconds: number
   readonly seed?: number
@@ -103,6 +104,12 @@ function programOf(name: string): Command {
     )
     .addOption(
       new Option('--embedded', "runs each node in a service, with the workload's clients in process").conflicts('bin'),
+    )
+    .addOption(
+      new Option(
+        '--balancer',
+        "gives the SDK's clients one address, that of a load balancer before the nodes",
+      ).conflicts('embedded'),
     )
     .option(
       '--nemesis <names>',
@@ -201,6 +208,7 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     check,
     nemesis = run ? defaults.applicationNemesis : defaults.nemesis,
     embedded,
+    balancer,
     port,
     seconds,
     nodes,
@@ -226,6 +234,7 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     nodeOptions: nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions),
     config: config === undefined ? undefined : { file: config, options: parseObject(config, readTextFile(config)) },
     embedded,
+    balancer,
     port,
     ...(run && check && { application: { run, check } }),
     ...(concurrency === undefined ? {} : { concurrency }),

@@ -14,7 +14,7 @@ export class UsageError extends Error {
 }
 
 /** The options as they were given on the command line. Omitted options are undefined. */
-export interface GivenOptions extends Pick<RunSettings, 'port' | 'embedded' | 'application'> {
+export interface GivenOptions extends Pick<RunSettings, 'port' | 'balancer' | 'embedded' | 'application'> {
   readonly workload: string
   /**
    * The names of nemeses, separated by commas; `all`: all that this machine can run; `mix`: some of those, chosen by
@@ -71,12 +71,16 @@ export const defaults = {
 /** Rejects with UsageError if a name is unknown, or if this machine cannot provide the network or a nemesis. */
 export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): Promise<RunOptions> {
   const { workloads, nemeses, networks = allNetworks } = catalogue
-  const { port, embedded, application } = given
+  const { port, balancer, embedded, application } = given
   const workload = application ? applicationWorkloads[0] : workloads.find(({ name }) => name === given.workload)
   if (workload === undefined) throw new UsageError(`there is no workload '${given.workload}': see --list`)
   if (embedded && workload.needsSockets)
     throw new UsageError(`the workload '${workload.name}' needs sockets, so it does not run with --embedded`)
-  const needsProxies = (application && '--run') || (embedded && '--embedded') || (port !== undefined && '--port')
+  const needsProxies =
+    (application && '--run') ||
+    (embedded && '--embedded') ||
+    (balancer && '--balancer') ||
+    (port !== undefined && '--port')
   if (needsProxies && given.network === 'namespaces')
     throw new UsageError(`${needsProxies} needs the network 'proxies'`)
   const network = await chooseNetwork(given.network ?? defaults.network, networks)
@@ -107,6 +111,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     nodeOptions,
     ...(config !== undefined && { config: config.file }),
     ...(port !== undefined && { port }),
+    ...(balancer && { balancer }),
     ...(embedded && { embedded }),
     ...(application && { application }),
   }

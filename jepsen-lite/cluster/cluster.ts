@@ -23,6 +23,7 @@ import type { AdapterUrls } from '../workload.ts'
 import { forEachAdapter } from './adapters.ts'
 import { Admin } from './admin.ts'
 import { type Agreement, agreement } from './agreement.ts'
+import { Balancer } from './balancer.ts'
 import { type CommandResult, runCommand } from './command.ts'
 import { DamageBudget } from './damage-budget.ts'
 import { requireRealDisk } from './disk-check.ts'
@@ -49,6 +50,8 @@ export interface ClusterOptions {
   readonly basePort?: number | undefined
   /** Whether `adapterUrls` lead through proxies. */
   readonly hasAdapterProxies?: boolean
+  /** Whether the SDK's clients and the CLI get only the address of a balancer. It needs proxies. */
+  readonly hasBalancer?: boolean | undefined
   /** Whether each node runs in a service (hosts/host.ts), and not as `meshmq start`. */
   readonly embedded?: boolean | undefined
   readonly launch?: LaunchNeeds
@@ -100,6 +103,7 @@ export class Cluster implements FaultTarget {
   readonly #observer: Observer
   readonly #damageBudget: DamageBudget
   readonly #crashes: Crash[] = []
+  #balancer: Balancer | undefined
   /** Kills the nodes when this process exits. Running nodes would exit by themselves, but paused nodes cannot. */
   readonly #atExit = () => this.close()
   readonly #counts = { kills: 0, stops: 0, starts: 0, pauses: 0 }
@@ -168,7 +172,10 @@ export class Cluster implements FaultTarget {
 
   /** The options with which an SDK client connects to this cluster. */
   get connectOptions(): { readonly servers: readonly string[]; readonly token?: string } {
-    return { servers: this.clientUrls, ...(this.#token !== undefined && { token: this.#token }) }
+    return {
+      servers: this.#balancer === undefined ? this.clientUrls : [this.#balancer.url],
+      ...(this.#token !== undefined && { token: this.#token }),
+    }
   }
 
   get adapterUrls(): AdapterUrls {
@@ -273,15 +280,15 @@ export class Cluster implements FaultTarget {
   }
 
   /**
-   * Runs a command of the CLI. The leader comes first in the list of servers, since any other node would redirect the
-   * command to it through the clients' links.
+   * Runs a command of the CLI. Without a balancer the leader comes first in the list of servers, so that faults of links
+   * do not hold the command up.
    */
   async cli(args: readonly string[]): Promise<CommandResult> {
     const leader = await this.leader()
     const responsive = [...this.#members.values()].filter(({ process }) => process.running && !process.paused)
     const servers = responsive.sort((a, b) => Number(b.id === leader) - Number(a.id === leader)).map(({ url }) => url)
     return runCommand(this.#bin, args, {
-      MESHMQ_SERVERS: servers.join(','),
+      MESHMQ_SERVERS: this.#balancer?.url ?? servers.join(','),
       ...(this.#token !== undefined && { MESHMQ_TOKEN: this.#token }),
     })
   }
@@ -366,6 +373,7 @@ export class Cluster implements FaultTarget {
       process.abandon()
       void launch.close()
     }
+    this.#balancer?.close()
     this.#network.close()
   }
 
@@ -383,7 +391,17 @@ export class Cluster implements FaultTarget {
     const [crash] = this.#crashes
     if (crash !== undefined) throw new Error(`${crash.node} ${crash.ending}\n${crash.output}`)
     if (!ready) throw new Error(`the cluster is not ready within ${START_MS} ms\n${this.#tails()}`)
+    await this.#openBalancer()
     this.#observer.start()
+  }
+
+  /** The balancer reaches the nodes through the clients' links, and the observer does its health checks. */
+  async #openBalancer(): Promise<void> {
+    const { balancerPort } = this.#network.layout
+    if (balancerPort === undefined) return
+    const balancer = await Balancer.open(this.clientUrls, balancerPort)
+    this.#balancer = balancer
+    this.watch(({ ready }) => balancer.setHealthy((index) => ready.includes(this.nodes[index]!)))
   }
 
   #tails(): string {
@@ -403,9 +421,9 @@ export class Cluster implements FaultTarget {
 }
 
 function openNetwork(options: ClusterOptions): Promise<Network> {
-  const { network, folder, nodes, basePort, hasAdapterProxies, random } = options
+  const { network, folder, nodes, basePort, hasAdapterProxies, hasBalancer, random } = options
   if (network === 'namespaces') return NamespaceNetwork.open({ folder, nodes })
-  return ProxyNetwork.open({ folder, nodes, basePort, hasAdapterProxies, random: random.fork('links') })
+  return ProxyNetwork.open({ folder, nodes, basePort, hasAdapterProxies, hasBalancer, random: random.fork('links') })
 }
 
 /** Waits until the node is ready. Stops waiting if the node has exited, since it will not be restarted. */

@@ -33,6 +33,7 @@ export interface NodePlan {
 export interface Layout {
   readonly nodes: readonly NodePlan[]
   readonly links: readonly (LinkPlan & { readonly host: string })[]
+  readonly balancerPort?: number
 }
 
 const LOOPBACK = '127.0.0.1'
@@ -44,16 +45,19 @@ export interface Place {
   readonly basePort?: number | undefined
   /** Whether clients reach the adapters through proxies too. */
   readonly hasAdapterProxies?: boolean | undefined
+  /** Whether a balancer gets the first port. */
+  readonly hasBalancer?: boolean | undefined
 }
 
 /** Plans a cluster with proxies. Call `release` when all of its processes have ended. */
 export async function layOut(place: Place): Promise<{ readonly layout: Layout; readonly release: () => void }> {
-  const { folder, nodes: count, basePort, hasAdapterProxies } = place
+  const { folder, nodes: count, basePort, hasAdapterProxies, hasBalancer = false } = place
   const ids = Array.from({ length: count }, (_, i) => `n${i + 1}`)
   const directions = [CLIENTS, ...ids].flatMap((from) => ids.filter((to) => to !== from).map((to) => ({ from, to })))
   const portsPerNode = 1 + ADAPTERS.length * (hasAdapterProxies ? 2 : 1)
-  const { ports, release } = await claimPorts(directions.length + count * portsPerNode, basePort)
+  const { ports, release } = await claimPorts(Number(hasBalancer) + directions.length + count * portsPerNode, basePort)
   const free = [...ports]
+  const balancer = hasBalancer && { balancerPort: free.shift()! }
   const links: (LinkPlan & { host: string })[] = directions.map((each) => ({
     ...each,
     host: LOOPBACK,
@@ -76,7 +80,7 @@ export async function layOut(place: Place): Promise<{ readonly layout: Layout; r
       url: urlOf(LOOPBACK, port),
     }
   })
-  return { layout: { nodes, links }, release }
+  return { layout: { nodes, links, ...balancer }, release }
 }
 
 export function nodeFiles(root: string, id: string) {

@@ -9,7 +9,7 @@ import type { RunSettings } from '../run/result.ts'
  */
 export function commandOf(settings: RunSettings): string {
   const { workload, nemeses, seconds, seed, nodes, concurrency, rate, sizes, bin, network, nodeOptions } = settings
-  const { application, embedded, port, config } = settings
+  const { application, balancer, embedded, port, config } = settings
   const options: [string, string | number][] = application
     ? [...application.run.map((command): [string, string] => ['run', command]), ['check', application.check]]
     : [['workload', workload]]
@@ -21,5 +21,7 @@ export function commandOf(settings: RunSettings): string {
   if (config !== undefined) options.push(['config', config])
   if (Object.keys(nodeOptions).length > 0) options.push(['node-options', JSON.stringify(nodeOptions)])
   const words = options.map(([name, value]) => `--${name} ${shellWord(String(value))}`)
-  return ['npx meshmq chaos', ...(embedded ? ['--embedded'] : []), ...words].join(' ')
+  return ['npx meshmq chaos', ...(embedded ? ['--embedded'] : []), ...(balancer ? ['--balancer'] : []), ...words].join(
+    ' ',
+  )
 }

@@ -20,11 +20,11 @@ const HEADLINES = {
 } as const
 
 export function introductionOf({ settings, workload, unavailable }: RunOptions, folder: string): string {
-  const { application, embedded, nemeses, nodes, seconds, seed } = settings
+  const { application, balancer, embedded, nemeses, nodes, seconds, seed } = settings
   const what = application ? 'your application' : `the workload '${workload.name}'`
   const faults = nemeses.length === 0 ? 'without faults' : `with these faults: ${nemeses.join(', ')}`
   return [
-    `Running ${what} on ${plural(nodes, embedded ? 'embedded node' : 'node')} for ${seconds} s (seed ${seed}), ${faults}`,
+    `Running ${what} on ${plural(nodes, embedded ? 'embedded node' : 'node')}${balancer ? ' behind a balancer' : ''} for ${seconds} s (seed ${seed}), ${faults}`,
     ...(application ? [] : [`The workload: ${workload.about}`]),
     ...unavailable.map(({ name, why }) => `The fault '${name}' is left out: ${why}`),
     `Logs and results go to ${folder}`,

@@ -31,7 +31,9 @@ export function shortfallsOf({ history, workload, faults, ...all }: CoverageInpu
     const found = counts[`ok.${f}`] ?? 0
     if (found >= least) return []
     const under = faults.length === 0 ? '' : ' under faults'
-    return [`only ${found} of at least ${least} ${f} succeeded${under}, in ${seconds.toFixed(1)} s`]
+    return [
+      `only ${found} of at least ${least} ${f} succeeded${under}, in ${seconds.toFixed(1)} s: run longer, with --seconds`,
+    ]
   })
 }
 

@@ -31,6 +31,8 @@ export interface RunSettings {
   readonly config?: string
   /** The first of the run's ports. Default: any free ones. */
   readonly port?: number
+  /** Whether the SDK's clients and the CLI know the cluster only by the address of a load balancer. */
+  readonly balancer?: boolean
   /** Whether each node runs in a service, together with its clients. */
   readonly embedded?: boolean
   /** The user's commands, which take the place of a workload. */

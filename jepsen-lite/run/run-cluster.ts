@@ -62,6 +62,7 @@ export interface ClusterNeeds {
   readonly network: NetworkKind['name']
   readonly basePort: number | undefined
   readonly hasAdapterProxies: boolean
+  readonly hasBalancer: boolean | undefined
   readonly embedded: boolean | undefined
   readonly launch: LaunchNeeds
   readonly nodeOptions: Readonly<Record<string, unknown>>

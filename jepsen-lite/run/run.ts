@@ -312,7 +312,7 @@ class Run {
 
   #needs(): ClusterNeeds {
     const { workload, nemeses, settings } = this.#options
-    const { nodes, bin, network, port, embedded, application } = settings
+    const { nodes, bin, network, port, balancer, embedded, application } = settings
     const launch = {
       ...launchOf(nemeses.map((nemesis) => nemesis.launch ?? {})),
       ...(workload.usesBucket && { objectStore: true }),
@@ -325,7 +325,16 @@ class Run {
     }
     const { folder } = this.#hooks
     const place = { folder, network, basePort: port, hasAdapterProxies: application !== undefined }
-    return { nodes, bin, embedded, ...place, launch, nodeOptions, random: this.#random.fork('cluster') }
+    return {
+      nodes,
+      bin,
+      hasBalancer: balancer,
+      embedded,
+      ...place,
+      launch,
+      nodeOptions,
+      random: this.#random.fork('cluster'),
+    }
   }
 
   async #during<T>(phase: PhaseName, work: () => Promise<T>): Promise<T> {

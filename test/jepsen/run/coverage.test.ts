@@ -51,7 +51,7 @@ describe('the shortfall of a run', () => {
     const isQuiet = (second: number) => within(0, 4.9)(second) || within(65, 70)(second)
     const history = [...publishes(60, isQuiet), ...publishes(1, within(10, 14)), ...publishes(1, within(30, 34))]
     expect(shortfallsOf(input({ history }))).toEqual([
-      'only 8 of at least 60 publish succeeded under faults, in 60.0 s',
+      'only 8 of at least 60 publish succeeded under faults, in 60.0 s: run longer, with --seconds',
     ])
   })
 
@@ -59,7 +59,7 @@ describe('the shortfall of a run', () => {
     expect(shortfallsOf(input({ faults: [], history: publishes(1, () => true) }))).toEqual([])
     const few = publishes(1, (second) => second % 2 === 0)
     expect(shortfallsOf(input({ faults: [], history: few }))).toEqual([
-      'only 35 of at least 70 publish succeeded, in 70.0 s',
+      'only 35 of at least 70 publish succeeded, in 70.0 s: run longer, with --seconds',
     ])
   })
 
