@@ -415,7 +415,8 @@ export class Node {
 
   #clusterControl(): ClusterControl {
     return {
-      run: (operation) => this.#core.operations.run(operation),
+      run: (operation, check) => this.#core.forwarded.run(operation, check),
+      statuses: () => this.#core.members.statuses(),
       urlOf: (id) => this.#core.addresses.urlOf(id),
     }
   }

@@ -81,7 +81,8 @@ export function Overview({ route, status }: PageProps) {
 }
 
 function FirstSteps() {
-  const server = `${location.protocol.replace('http', 'ws')}//${location.host}`
+  const { protocol, host, pathname } = new URL('.', document.baseURI)
+  const server = `${protocol.replace('http', 'ws')}//${host}${pathname === '/' ? '' : pathname}`
   return (
     <section class="first-steps">
       <h2>The cluster is running. Next, create a queue</h2>

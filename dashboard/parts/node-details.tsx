@@ -1,12 +1,18 @@
 /** The members of the cluster, and the state of the node that serves the page. */
 
-import type { ClusterMember } from '../../client/browser.ts'
+import type { ClusterMember, NodeResources } from '../../client/browser.ts'
 import { bytes, count } from '../format.ts'
 import { dashboardOf, type NodeStatus } from '../status.ts'
 import { Detail } from './details.tsx'
 import { Time } from './time.tsx'
 
-export function NodeDetails({ status }: { readonly status: NodeStatus }) {
+interface NodeDetailsProps {
+  readonly status: NodeStatus
+  /** A follower knows the lag of the members only from these. */
+  readonly resources?: readonly NodeResources[] | undefined
+}
+
+export function NodeDetails({ status, resources }: NodeDetailsProps) {
   const { machine } = status
   return (
     <>
@@ -18,7 +24,7 @@ export function NodeDetails({ status }: { readonly status: NodeStatus }) {
               <th>Node</th>
               <th>State</th>
               <th>Role</th>
-              <th class="number" title="Log entries that the member does not have yet. Only the leader reports this.">
+              <th class="number" title="Log entries that the member does not have yet">
                 Behind by
               </th>
               <th class="minor">Address</th>
@@ -26,14 +32,18 @@ export function NodeDetails({ status }: { readonly status: NodeStatus }) {
           </thead>
           <tbody>
             {status.members.map((member) => (
-              <MemberRow key={member.id} member={member} status={status} />
+              <MemberRow
+                key={member.id}
+                member={member}
+                status={status}
+                lagEntries={
+                  member.progress?.lagEntries ?? resources?.find(({ node }) => node === member.id)?.lagEntries
+                }
+              />
             ))}
           </tbody>
         </table>
       </div>
-      {status.leader !== undefined && status.leader !== status.node && (
-        <p class="quiet">Only the leader, {status.leader}, reports the lag of the members: open its dashboard.</p>
-      )}
       <p>
         Last backup: {status.lastBackupMs === undefined ? 'none recorded' : <Time at={new Date(status.lastBackupMs)} />}
       </p>
@@ -58,8 +68,14 @@ export function NodeDetails({ status }: { readonly status: NodeStatus }) {
   )
 }
 
-function MemberRow({ member, status }: { readonly member: ClusterMember; readonly status: NodeStatus }) {
-  const { id, connected, down, progress, role, url } = member
+interface MemberRowProps {
+  readonly member: ClusterMember
+  readonly status: NodeStatus
+  readonly lagEntries: number | undefined
+}
+
+function MemberRow({ member, status, lagEntries }: MemberRowProps) {
+  const { id, connected, down, role, url } = member
   const isLeader = id === status.leader
   return (
     <tr>
@@ -69,7 +85,7 @@ function MemberRow({ member, status }: { readonly member: ClusterMember; readonl
         {connected ? 'connected' : down ? 'down' : 'unreachable'}
       </td>
       <td>{isLeader ? 'leader' : role}</td>
-      <td class="number">{isLeader ? count(0) : progress === undefined ? '–' : count(progress.lagEntries)}</td>
+      <td class="number">{isLeader ? count(0) : lagEntries === undefined ? '–' : count(lagEntries)}</td>
       <td class="minor name">
         {url === undefined ? (
           '–'

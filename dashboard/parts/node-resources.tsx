@@ -1,7 +1,6 @@
 /** The disk, memory and alerts of every member. */
+import type { NodeResources as Resources } from '../../client/browser.ts'
 import { bytes, count } from '../format.ts'
-import { SECOND, usePoll } from '../poll.ts'
-import { useClient } from '../session.ts'
 import { isNodeAlarm } from '../status.ts'
 import { type Column, Table } from './list.tsx'
 import { Failure } from './notice.tsx'
@@ -14,9 +13,12 @@ const columns: readonly Column[] = [
   { label: 'Release', isNumber: true, isMinor: true },
 ]
 
-export function NodeResources() {
-  const { admin } = useClient()
-  const { value, error } = usePoll(() => admin.nodes(), 2 * SECOND)
+interface NodeResourcesProps {
+  readonly value: readonly Resources[] | undefined
+  readonly error: Error | undefined
+}
+
+export function NodeResources({ value, error }: NodeResourcesProps) {
   return (
     <section aria-label="Disk and memory">
       <h2>Disk and memory</h2>

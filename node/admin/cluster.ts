@@ -7,9 +7,9 @@
  *     POST /cluster/upgrade   {}               activates the newest machine version that all members support
  *     POST /cluster/transfer  { "to": "n2" }   transfers leadership; by default to the most up-to-date member
  *
- * The response is sent when the change is committed. A follower responds with 307 and the leader's address. The
- * `outcome` of an error says whether the change was applied: after `not-applied` the request may be retried on another
- * node.
+ * The response is sent when the change is committed. A follower forwards the request to the leader. If it cannot, it
+ * responds with 307 and the leader's address. The `outcome` of an error says whether the change was applied: after
+ * `not-applied` the request may be retried on another node.
  *
  * Any web page can send requests to loopback, so a request with an `Origin` header is rejected. The body must be
  * declared as JSON, because browsers send cross-origin JSON only after a successful preflight request.
@@ -18,15 +18,20 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import * as z from 'zod'
 import { MeshError } from '../../wire/errors.ts'
-import { parseJson } from '../../wire/guards.ts'
+import { isObject, parseJson } from '../../wire/guards.ts'
+import type { MemberStatuses } from '../base/member-statuses.ts'
 import { isDialable, MEMBER_URL_FORM, parseMemberUrl } from '../config/address.ts'
 import type { MembershipOperation, OperationAnswer } from '../members/operation.ts'
 import { sendError, sendJson, sendMeshError } from './answers.ts'
 import { readBody } from './request-body.ts'
 
 export interface ClusterControl {
-  /** Runs a cluster operation if this node is the leader, and otherwise names the leader. Rejects with MeshError. */
-  run(operation: MembershipOperation): Promise<OperationAnswer>
+  /**
+   * Runs a cluster operation here or at the leader, or else names the leader. Before it forwards the operation, it calls
+   * `check`, which throws if the caller may not run it. Rejects with MeshError.
+   */
+  run(operation: MembershipOperation, check: () => void): Promise<OperationAnswer>
+  statuses(): Promise<MemberStatuses>
   /** The URL under which a node's peers reach it. */
   urlOf(id: string): string | undefined
 }
@@ -79,7 +84,7 @@ export async function changeCluster(
       throw new MeshError('Unauthorized', 'web pages may not change the cluster')
     const operation = readOperation(path, await readJson(request))
     subject = ('id' in operation ? operation.id : 'to' in operation ? operation.to : undefined) ?? ''
-    const result = await control.run(operation)
+    const result = await control.run(operation, () => caller.check())
     if (result.done) {
       caller.report(action, subject, 'done')
       const { voters, learners, leader } = result
@@ -113,6 +118,15 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   const value = parseJson(bytes.toString())
   if (value === undefined) throw new MeshError('Validation', 'the body is not valid JSON')
   return value
+}
+
+/** Reads an operation that another member has sent as JSON. Throws MeshError Validation. */
+export function parseOperation(text: string): MembershipOperation {
+  const value = parseJson(text)
+  const { what, ...body } = isObject(value) ? value : { what: undefined }
+  const path = `/cluster/${String(what)}`
+  if (!isClusterPath(path)) throw new MeshError('Validation', 'the leader does not know this operation')
+  return readOperation(path, body)
 }
 
 function readOperation(path: Path, body: unknown): MembershipOperation {

@@ -7,6 +7,7 @@
  *     GET /healthz  200 while the process is healthy, else 503
  *     GET /readyz   200 while the node serves clients, else 503 with the reason
  *     GET /status   the status as JSON; ?stateHash=0 omits the hash, which reads the whole state
+ *     GET /cluster/status  the statuses of all members, which this node asks
  *     GET /metrics  Prometheus' text format
  *     /api/…        a part of RabbitMQ's management API, with its own login and errors (management/api.ts)
  *
@@ -79,7 +80,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
   const hostProblem = (request: IncomingMessage) =>
     origins && access.isOpen && mayComeFromPage(request) ? hostProblemOf(request, origins) : undefined
   const open = openRoutes(source, dashboard, async (request) => !hostProblem(request) && maySeeStatus(request, access))
-  const guarded = guardedRoutes(source, options.metrics ?? new NodeMetrics())
+  const guarded = guardedRoutes(source, options.metrics ?? new NodeMetrics(), cluster)
   const management = options.management && new ManagementApi({ source: options.management, report: source, access })
   return (request, response) => {
     const url = parseTarget(request.url)
@@ -207,12 +208,17 @@ function openRoutes(
   }
 }
 
-function guardedRoutes(source: AdminSource, metrics: NodeMetrics): Record<string, Route> {
+function guardedRoutes(
+  source: AdminSource,
+  metrics: NodeMetrics,
+  cluster: ClusterControl | undefined,
+): Record<string, Route> {
   const hashedStatus = hashedStatusOf(source)
   return {
     '/status': async ({ url, response }) => {
       sendJson(response, 200, url.searchParams.get('stateHash') === '0' ? source.status() : await hashedStatus())
     },
+    ...(cluster && { '/cluster/status': async ({ response }) => sendJson(response, 200, await cluster.statuses()) }),
     // Rendering the metrics rejects only on a bug. That ends the process, like every unhandled rejection.
     '/metrics': async ({ response }) =>
       send(response, 200, metrics.contentType, await metrics.render(source.metrics())),

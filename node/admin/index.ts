@@ -2,7 +2,7 @@
 
 export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from '../base/node-status.ts'
 export { credentialsOf } from './caller.ts'
-export type { ClusterControl } from './cluster.ts'
+export { type ClusterControl, parseOperation } from './cluster.ts'
 export { Dashboard } from './dashboard.ts'
 export { type AdminOptions, createAdminHandler } from './http.ts'
 export type { ManagementSource } from './management/source.ts'

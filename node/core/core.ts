@@ -56,6 +56,7 @@ import { StreamSegments } from '../streams/segments.ts'
 import { StalledGroups } from '../streams/stalled-groups.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import { DivergenceGuard } from './divergence-guard.ts'
+import { ForwardedOperations } from './forwarded-operations.ts'
 import { MemberQueries } from './member-queries.ts'
 import type { NodeCoreOptions } from './options.ts'
 import { Readiness } from './readiness.ts'
@@ -97,6 +98,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly readiness: Readiness
   readonly report: StatusReporter
   readonly members: MemberQueries
+  readonly forwarded: ForwardedOperations
   readonly #divergenceGuard: DivergenceGuard
   readonly #options: NodeCoreOptions
   /**
@@ -177,6 +179,13 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
     this.report = this.#makeReport()
     this.members = this.#makeMemberQueries()
+    this.forwarded = new ForwardedOperations({
+      clock,
+      generateNonce: options.generateNonce,
+      replica: this.replica,
+      members: this.members,
+      runHere: (operation) => this.operations.run(operation),
+    })
     this.#divergenceGuard = new DivergenceGuard({
       own: config.id,
       clock: options.clock,
@@ -491,6 +500,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       requestStats: this.requests.stats,
       client: this.checkpointing.client,
       isConnected: (peer) => mesh.connected(peer),
+      versionOf: (peer) => mesh.identities(peer)[0]?.machine.known,
+      operations: () => this.forwarded,
       describeProcess: this.#options.describeProcess,
       status: () => this.report.status(),
     })

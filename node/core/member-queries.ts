@@ -1,14 +1,15 @@
-/** Asks the members about their resources and their client connections, and answers when another member asks (ADR 57). */
+/** Asks the members about their status, resources and client connections, and answers when another one asks (ADR 57). */
 
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import type { NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
-import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { MemberRequests } from '../../wire/model/management/services.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { describeIdentity } from '../auth/identity.ts'
 import { systemClock } from '../base/clock.ts'
+import { MEMBERS_WAIT_MS, type MemberStatuses } from '../base/member-statuses.ts'
+import type { NodeStatus } from '../base/node-status.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { FetchClient } from '../checkpointing/fetch-client.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
@@ -17,9 +18,10 @@ import type { ClientSession } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Members } from '../gateway/queries/listings.ts'
 import { FOLLOWED } from '../gateway/queries/use.ts'
-import type { MemberAnswers, MemberQuery } from '../peers/member-query.ts'
+import { type MemberAnswers, type MemberQuery, queryVersions } from '../peers/member-query.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { RequestStats } from '../requests/request-stats.ts'
+import type { ForwardedOperations } from './forwarded-operations.ts'
 
 /** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
@@ -38,8 +40,11 @@ export interface MemberQueriesOptions {
   readonly requestStats: Pick<RequestStats, 'recent'>
   readonly client: Pick<FetchClient, 'request'>
   readonly isConnected: (peer: string) => boolean
+  /** The newest machine version that the release of a connected peer knows. */
+  readonly versionOf: (peer: string) => number | undefined
+  readonly operations: () => Pick<ForwardedOperations, 'prepare' | 'poll'>
   readonly describeProcess: (() => NodeResources['process']) | undefined
-  readonly status: () => NodeResources & { readonly memory?: MemoryStatus }
+  readonly status: () => NodeStatus
 }
 
 export class MemberQueries implements Members {
@@ -49,6 +54,7 @@ export class MemberQueries implements Members {
   /** The requests to list Redis connections that have not started yet, by user. */
   readonly #waitingListings = new Map<string | null, Promise<RedisClients[]>>()
   #lastListing: Promise<unknown> = Promise.resolve()
+  #statuses: Promise<MemberStatuses> | undefined
 
   constructor(options: MemberQueriesOptions) {
     this.#options = options
@@ -58,18 +64,41 @@ export class MemberQueries implements Members {
     for (const each of this.#pending) each.abort()
   }
 
-  resources(): Promise<NodeResources[]> {
-    const problem = 'the member does not answer'
-    return Promise.all(
-      this.#members.map(async (node) => (await this.#ask(node, { kind: 'resources' })) ?? { node, problem }),
-    )
+  async resources(): Promise<NodeResources[]> {
+    const nodes = this.#members
+    const answers = await Promise.all(nodes.map((node) => this.ask(node, { kind: 'resources' })))
+    const lags = new Map(answers.flatMap((answer) => answer?.lags ?? []))
+    return nodes.map((node, i) => {
+      const { lags: _, ...resources } = answers[i] ?? { node, problem: 'the member does not answer' }
+      const lagEntries = lags.get(node)
+      return { ...resources, ...(lagEntries !== undefined && { lagEntries }) }
+    })
+  }
+
+  /** Collects the statuses of all nodes that this one lists. Concurrent callers share the answers. */
+  statuses(): Promise<MemberStatuses> {
+    this.#statuses ??= this.#collectStatuses().finally(() => (this.#statuses = undefined))
+    return this.#statuses
+  }
+
+  async #collectStatuses(): Promise<MemberStatuses> {
+    const { clock, isConnected, own, status } = this.#options
+    const ownStatus = status()
+    const others = ownStatus.members.map(({ id }) => id).filter((id) => id !== own && isConnected(id))
+    const older = others.filter((id) => !this.#knows(id, 'status'))
+    const stop = new AbortController()
+    const cancelTimer = clock.setTimer(MEMBERS_WAIT_MS, () => stop.abort())
+    const answers = await Promise.all(others.map((id) => this.ask(id, { kind: 'status' }, stop.signal)))
+    cancelTimer()
+    const statuses = answers.flatMap((answer) => (answer === undefined ? [] : [JSON.parse(answer) as NodeStatus]))
+    return { statuses: [ownStatus, ...statuses], older }
   }
 
   async describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]> {
     const details = new Map<number, SocketDetails | undefined>()
     const askNode = async (node: string): Promise<void> => {
       const sessions = rows.filter((row) => row.node === node).map(({ session }) => session)
-      const answer = await this.#ask(node, { kind: 'describe', sessions })
+      const answer = await this.ask(node, { kind: 'describe', sessions })
       for (const [i, session] of sessions.entries()) details.set(session, answer?.[i])
     }
     await Promise.all([...new Set(rows.map(({ node }) => node))].map(askNode))
@@ -80,7 +109,7 @@ export class MemberQueries implements Members {
     if (whole === '') return new Set()
     const text = whole.slice(0, SEARCH_CHARS_MAX)
     const answers = await Promise.all(
-      this.#members.map((node) => this.#ask(node, { kind: 'search', text, withNames: true })),
+      this.#members.map((node) => this.ask(node, { kind: 'search', text, withNames: true })),
     )
     return new Set(answers.flatMap((sessions) => sessions ?? []))
   }
@@ -88,7 +117,7 @@ export class MemberQueries implements Members {
   async followed(streams: readonly number[]): ReturnType<Members['followed']> {
     const { replica } = this.#options
     const nodes = this.#members
-    const answers = await Promise.all(nodes.map((node) => this.#ask(node, { kind: 'followed', streams })))
+    const answers = await Promise.all(nodes.map((node) => this.ask(node, { kind: 'followed', streams })))
     const [stream] = answers.flatMap((followed) => followed ?? [])
     if (stream !== undefined) return { stream, use: FOLLOWED }
     // A node without a boot has never had a client.
@@ -99,14 +128,14 @@ export class MemberQueries implements Members {
   }
 
   async requests(text: string): Promise<Map<string, MemberRequests | undefined>> {
-    const ask = async (node: string) => [node, await this.#ask(node, { kind: 'requests', text })] as const
+    const ask = async (node: string) => [node, await this.ask(node, { kind: 'requests', text })] as const
     return new Map(await Promise.all(this.#members.map(ask)))
   }
 
   /** Resolves with undefined if the member does not answer. */
   async amqpSessions(node: string): Promise<ReadonlySet<number> | undefined> {
     // The search compares protocols and addresses, and no address has these letters.
-    const sessions = await this.#ask(node, { kind: 'search', text: 'amqp' })
+    const sessions = await this.ask(node, { kind: 'search', text: 'amqp' })
     return sessions && new Set(sessions)
   }
 
@@ -114,7 +143,7 @@ export class MemberQueries implements Members {
     const attachment = this.#options.replica.machine.sessions.get(session)?.attachment
     if (attachment === undefined) throw new MeshError('NotFound', `no connection has the session ${session}`)
     const { node, epoch } = attachment
-    if (await this.#ask(node, { kind: 'close', session, epoch })) return
+    if (await this.ask(node, { kind: 'close', session, epoch })) return
     throw new MeshError('Timeout', `the connection is at the node ${node}, which does not answer`)
   }
 
@@ -131,7 +160,7 @@ export class MemberQueries implements Members {
     if (waiting !== undefined) return waiting
     const listing = this.#lastListing.then(async () => {
       this.#waitingListings.delete(user)
-      const lists = await Promise.all(this.#members.map((node) => this.#ask(node, { kind: 'redisClients', user })))
+      const lists = await Promise.all(this.#members.map((node) => this.ask(node, { kind: 'redisClients', user })))
       return lists.map((list = '') => list)
     })
     this.#waitingListings.set(user, listing)
@@ -141,22 +170,30 @@ export class MemberQueries implements Members {
 
   /** Resolves with null if the member does not know the digest, and with undefined if it does not answer. */
   scriptDigest(node: string, clusterId: string, index: number): Promise<number | null | undefined> {
-    return this.#ask(node, { kind: 'scriptDigest', clusterId, index })
+    return this.ask(node, { kind: 'scriptDigest', clusterId, index })
   }
 
   async answer(query: MemberQuery): Promise<MemberAnswers[MemberQuery['kind']]> {
     const { clock, gateway, replica, status } = this.#options
     switch (query.kind) {
       case 'resources': {
-        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms } = status()
+        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms, role, members } = status()
+        const lags = members.flatMap(({ id, progress }) => (progress ? [[id, progress.lagEntries] as const] : []))
         const process = this.#options.describeProcess?.()
         const measured = {
           ...(process && { process }),
           ...(diskFreeBytes !== undefined && { diskFreeBytes }),
           ...(memoryBytes !== undefined && { memoryBytes }),
+          ...(role === 'leader' && { lags: [[node, 0] as const, ...lags] }),
         }
         return { node, version, ...measured, diskFull, sessions, alarms }
       }
+      case 'status':
+        return JSON.stringify(status())
+      case 'prepare':
+        return this.#options.operations().prepare(query.operation)
+      case 'poll':
+        return this.#options.operations().poll(query.ticket)
       case 'describe':
         return query.sessions.map((session) => this.#detailsOf(session))
       case 'search': {
@@ -208,14 +245,26 @@ export class MemberQueries implements Members {
     }
   }
 
-  /** Sends the query to a member, which may be this node. Resolves with undefined if the member does not answer. */
-  async #ask<Query extends MemberQuery>(node: string, query: Query): Promise<MemberAnswers[Query['kind']] | undefined> {
+  #knows(peer: string, kind: MemberQuery['kind']): boolean {
+    return (this.#options.versionOf(peer) ?? 0) >= (queryVersions[kind] ?? 0)
+  }
+
+  /**
+   * Sends the query to a member, which may be this node. Resolves with undefined if the member does not answer, or if its
+   * release does not know the query.
+   */
+  async ask<Query extends MemberQuery>(
+    node: string,
+    query: Query,
+    signal?: AbortSignal,
+  ): Promise<MemberAnswers[Query['kind']] | undefined> {
     const { client, isConnected, own } = this.#options
     if (node === own) return (await this.answer(query)) as MemberAnswers[Query['kind']]
-    if (!isConnected(node)) return undefined
+    if (!isConnected(node) || !this.#knows(node, query.kind)) return undefined
     const stop = new AbortController()
     this.#pending.add(stop)
-    const answer = await client.request(node, { what: 'member', query }, stop.signal, TRIES_MAX)
+    const stopped = signal === undefined ? stop.signal : AbortSignal.any([signal, stop.signal])
+    const answer = await client.request(node, { what: 'member', query }, stopped, TRIES_MAX)
     this.#pending.delete(stop)
     return answer?.what === 'member' ? (answer.value as MemberAnswers[Query['kind']]) : undefined
   }

@@ -154,13 +154,15 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
 }
 
 function readMemberQuery(value: unknown): MemberQuery {
-  const { kind, sessions, streams, text, session, epoch, user, clusterId, index } = (value ?? {}) as Readonly<
-    Record<string, unknown>
-  >
-  if (kind === 'resources') return { kind }
+  const fields = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { kind, sessions, streams, text, withNames, session, epoch, user, clusterId, index, operation, ticket } = fields
+  if (kind === 'resources' || kind === 'status') return { kind }
   if (kind === 'describe') return { kind, sessions: list(sessions).map(count) }
   if (kind === 'followed') return { kind, streams: list(streams).map(count) }
-  if ((kind === 'search' || kind === 'requests') && typeof text === 'string') return { kind, text }
+  if (kind === 'search' && typeof text === 'string') return { kind, text, ...(withNames === true && { withNames }) }
+  if (kind === 'requests' && typeof text === 'string') return { kind, text }
+  if (kind === 'prepare' && typeof operation === 'string') return { kind, operation }
+  if (kind === 'poll' && typeof ticket === 'number') return { kind, ticket }
   if (kind === 'redisClients' && (user === null || typeof user === 'string')) return { kind, user }
   if (kind === 'scriptDigest' && typeof clusterId === 'string') return { kind, clusterId, index: count(index) }
   if (kind === 'close') return { kind, session: count(session), epoch: count(epoch) }

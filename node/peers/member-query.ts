@@ -1,4 +1,5 @@
-/** The queries that members send each other: those about connections and resources, readers and requests. */
+/** The queries that members send each other: those about connections and resources, readers, requests and operations. */
+import type { ErrorCode, Outcome } from '../../wire/errors.ts'
 import type * as management from '../../wire/model/management/member.ts'
 import type { MemberRequests } from '../../wire/model/management/services.ts'
 
@@ -8,8 +9,34 @@ export type MemberQuery =
   | { readonly kind: 'followed'; readonly streams: readonly number[] }
   /** Asks for the recent requests to the patterns that contain the text. */
   | { readonly kind: 'requests'; readonly text: string }
+  /** Asks for the member's status. */
+  | { readonly kind: 'status' }
+  /** Asks the leader for a ticket for this cluster operation, which is JSON (core/forwarded-operations.ts). */
+  | { readonly kind: 'prepare'; readonly operation: string }
+  /** Starts the ticket's operation unless it has begun, and asks for its state. */
+  | { readonly kind: 'poll'; readonly ticket: number }
+
+/**
+ * The machine version that a member's release must know for these queries. A member that gets a query that it does not
+ * know closes the connection.
+ */
+export const queryVersions: Readonly<Partial<Record<MemberQuery['kind'], number>>> = {
+  status: 11,
+  prepare: 11,
+  poll: 11,
+}
+
+export type OperationState =
+  | { readonly is: 'running' | 'unknown' }
+  /** `answer` is JSON. */
+  | { readonly is: 'answered'; readonly answer: string }
+  | { readonly is: 'failed'; readonly code: ErrorCode; readonly message: string; readonly outcome: Outcome }
 
 export interface MemberAnswers extends management.MemberAnswers {
   readonly followed: readonly number[]
   readonly requests: MemberRequests
+  /** The JSON of `/status`. */
+  readonly status: string
+  readonly prepare: number
+  readonly poll: OperationState
 }

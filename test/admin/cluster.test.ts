@@ -26,6 +26,7 @@ async function serve(answer: OperationAnswer | Error, tokens: string[] = []) {
       if (answer instanceof Error) throw answer
       return answer
     },
+    statuses: async () => ({ statuses: [], older: [] }),
     urlOf: (id) => (id === 'n2' ? 'ws://127.0.0.1:7102' : undefined),
   }
   const server = createServer(createAdminHandler(noSource, { cluster, access: new Access(tokens), logger }))
@@ -77,7 +78,7 @@ describe('membership changes over HTTP', () => {
     expect(follower.audit).toEqual([])
   })
 
-  it('are redirected to the leader, if one is known', async () => {
+  it('that cannot be forwarded are redirected to the leader, if one is known', async () => {
     const known = await serve({ done: false, leader: 'n2' })
     expect(await known.post('/cluster/remove', { id: 'n3' })).toEqual({
       status: 307,

@@ -8,6 +8,7 @@ import {
   type FetchAnswer,
   type FetchQuery,
 } from '../../node/peers/fetch-codec.ts'
+import type { MemberQuery } from '../../node/peers/member-query.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { fc } from '../support/property.ts'
 
@@ -17,13 +18,43 @@ function throughWire(answer: FetchAnswer): FetchAnswer {
   return decodeFetchResponse(Buffer.concat(encodeFetchResponse({ id: 2 ** 50, answer }))).answer
 }
 
+/** A query of each kind, with its optional fields too. The type check fails if a new kind or field is missing here. */
+type OneOfEach<Query, Key extends keyof Query> = {
+  readonly [Each in Query as Each[Key] & string]: Required<Omit<Each, Key>>
+}
+
+const memberQueries: OneOfEach<MemberQuery, 'kind'> = {
+  resources: {},
+  status: {},
+  describe: { sessions: [1, 2 ** 45] },
+  search: { text: 'bïlling', withNames: true },
+  redisClients: { user: 'ann' },
+  scriptDigest: { clusterId: 'c1', index: 2 ** 45 },
+  close: { session: 4096, epoch: 4097 },
+  followed: { streams: [3, 5] },
+  requests: { text: 'price' },
+  prepare: { operation: '{"what":"upgrade"}' },
+  poll: { ticket: 2 ** 50 },
+}
+
+const queries: OneOfEach<FetchQuery, 'what'> = {
+  chunk: { mark: 2 ** 45, n: 3 },
+  incomplete: {},
+  lacks: { indexes: [1, 2 ** 45] },
+  entries: { indexes: [1, 5, 2 ** 45] },
+  pages: { name: '7-0', index: 2 ** 45, page: 9, count: 64 },
+  bucket: { url: 's3://acme/mq', testId: 'a1' },
+  member: { query: { kind: 'redisClients', user: null } },
+}
+
 describe('the fetch codec', () => {
   it.each<FetchQuery>([
-    { what: 'chunk', mark: 2 ** 45, n: 3 },
-    { what: 'incomplete' },
-    { what: 'lacks', indexes: [1, 2 ** 45] },
+    ...Object.entries(queries).map(([what, fields]) => ({ what, ...fields }) as FetchQuery),
+    ...Object.entries(memberQueries).map(
+      ([kind, fields]) => ({ what: 'member', query: { kind, ...fields } }) as FetchQuery,
+    ),
+    { what: 'member', query: { kind: 'search', text: 'amqp' } },
     { what: 'entries', indexes: [] },
-    { what: 'entries', indexes: [1, 5, 2 ** 45] },
   ])('carries the query %o', (query) => {
     expect(decodeFetchRequest(encodeFetchRequest({ id: 7, query }))).toEqual({ id: 7, query })
   })

@@ -1,12 +1,14 @@
 // @isolated
 /**
  * A rolling upgrade of real processes under load, from the previous release to the present build, and back while the
- * cluster still follows the release's rules. It ends at the newest machine version. Clients of both builds take part.
+ * cluster still follows the release's rules. It ends at the newest machine version. Clients of both builds take part, and
+ * that of the present build knows only the address of a balancer.
  */
 
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
+import { Balancer } from '../../jepsen-lite/cluster/balancer.ts'
 import { PREVIOUS_RELEASE } from '../../wire/release.ts'
 import { importReleased, releasedBin } from '../releases/released.ts'
 import { get, requestUpgrade, trusted } from '../support/admin.ts'
@@ -95,7 +97,9 @@ it.each(hasAllRuns ? [false, true] : [true])(
     const running = await startCluster({ ...(tls && { tls }) }, 3, released)
     const tracker = new CallTracker()
     const old = await clientOf(sdk, running.urls)
-    const present = await clientOf({ connect }, running.urls)
+    // It has no health checks, so it also chooses the node that stops.
+    const balancer = closeAfterTest(await Balancer.open(running.urls))
+    const present = await clientOf({ connect }, [balancer.url])
     const got: { old: number[]; present: number[] } = { old: [], present: [] }
     for (const [name, client] of Object.entries({ old, present })) {
       const take = ({ body }: { readonly body: unknown }) => got[name as keyof typeof got].push(body as number)
@@ -127,6 +131,11 @@ it.each(hasAllRuns ? [false, true] : [true])(
     await running.restart(n1)
     await running.restart(n2)
     await expectBothWork()
+    // The release would close its connection to a member that asks for its status.
+    await eventually(async () => {
+      const { statuses, older } = await (await get(n1.url, '/cluster/status')).json()
+      return statuses.length === 2 && older.join() === n3.id
+    })
     // A node may go back to the release as long as the cluster follows the release's rules.
     await running.restart(n1, released)
     await running.restart(n1)

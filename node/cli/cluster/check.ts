@@ -12,7 +12,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { failingScriptText } from '../../../wire/model/management/problems.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { NodeStatus } from '../../admin/index.ts'
-import { type ClusterView, viewCluster } from '../connect/cluster-view.ts'
+import { type ClusterView, type MemberView, viewCluster } from '../connect/cluster-view.ts'
 import {
   addSessionOptions,
   callerOf,
@@ -148,11 +148,21 @@ function ifMissing({ missingOk, warning, critical }: Thresholds, metric: string,
 /** Returns a critical check result if no node answers. */
 async function viewOf(options: SessionOptions): Promise<ClusterView | CheckResult> {
   try {
-    return await viewCluster(serversOf(options), await callerOf(options))
+    return await withAlarmsOfUnasked(await viewCluster(serversOf(options), await callerOf(options)), options)
   } catch (error) {
     if (!(error instanceof MeshError) || error.code !== 'Connection') throw error
     return { state: 2, text: error.message }
   }
+}
+
+/** The previous release gives other members no status, but its alarms. A client can ask for those. */
+async function withAlarmsOfUnasked(view: ClusterView, options: SessionOptions): Promise<ClusterView> {
+  if (view.seen.leader === undefined || !view.members.some(({ isUnasked }) => isUnasked)) return view
+  const nodes = await withClient(options, ({ admin }) => admin.nodes())
+  const members = view.members.map((member) =>
+    member.isUnasked ? { ...member, alarms: nodes.find(({ node }) => node === member.id)?.alarms } : member,
+  )
+  return { ...view, members }
 }
 
 async function checkHealth(options: SessionOptions): Promise<CheckResult> {
@@ -163,9 +173,9 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
     const causes = members.flatMap(({ id, status }) => (status === undefined ? [] : alarmsOf(id, status)))
     return { state: 2, text: ['the cluster has no leader', ...causes].join(', ') }
   }
-  const problems = members.flatMap(({ id, role, status }) => {
+  const problems = members.flatMap(({ id, role, status, alarms }) => {
     if (role === 'none') return []
-    if (status === undefined) return [`${id} does not answer`]
+    if (status === undefined) return alarms === undefined ? [`${id} does not answer`] : alarmsOf(id, { alarms })
     return [...problemsOf(status).map((problem) => `${id} ${problem}`), ...alarmsOf(id, status)]
   })
   const leading = members.find(({ status }) => status?.role === 'leader')?.status
@@ -173,13 +183,16 @@ async function checkHealth(options: SessionOptions): Promise<CheckResult> {
   const isFull = members.some(
     ({ status }) => status?.role === 'leader' && (status.diskFull || (status.memory?.alarm ?? 'none') !== 'none'),
   )
-  const perfData = { members: [members.length], silent: [members.filter(({ status }) => !status).length] }
+  const perfData = {
+    members: [members.length],
+    silent: [members.filter(({ status, alarms }) => !status && !alarms).length],
+  }
   if (problems.length === 0) return { state: 0, text: `${seen.leader} leads, and every member serves`, perfData }
   return { state: isFull ? 2 : 1, text: problems.join(', '), perfData }
 }
 
 /** A `|` is removed, since Nagios would read the rest as metrics. */
-function alarmsOf(id: string, { alarms }: NodeStatus): string[] {
+function alarmsOf(id: string, { alarms }: Pick<NodeStatus, 'alarms'>): string[] {
   return alarms.map((alarm) => `${id}: ${alarm.replace(/[|\n]/g, ' ')}`)
 }
 
@@ -200,8 +213,7 @@ async function checkQuorum(options: SessionOptions & { readonly spare?: number }
 
 export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   const voters = view.members.filter(({ role }) => role === 'voter')
-  // Do not count a voter that is installing a checkpoint, since it stores no new entries meanwhile.
-  const running = voters.filter(({ status }) => status?.doubt === 0 && status.installing === undefined).length
+  const running = voters.filter(countsForQuorum).length
   const majority = Math.floor(voters.length / 2) + 1
   const spare = running - majority
   // A single node is no cluster that has lost its redundancy.
@@ -211,6 +223,12 @@ export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   if (view.seen.leader === undefined || spare < 0)
     return { state: 2, text: `${text}, and no leader can be relied on`, perfData }
   return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, perfData }
+}
+
+/** A voter that is installing a checkpoint does not count, since it stores no new entries meanwhile. */
+function countsForQuorum({ status, alarms, progress }: MemberView): boolean {
+  if (alarms !== undefined) return !alarms.some((alarm) => alarm.startsWith('in doubt')) && progress?.mode !== 'install'
+  return status?.doubt === 0 && status.installing === undefined
 }
 
 async function checkQueue(name: string, options: Thresholds & { readonly consumers: number }): Promise<CheckResult> {

@@ -153,8 +153,9 @@ function upgradeOf({ clusterId, machine }: NodeStatus): string | undefined {
   return `machine version ${version}, not yet ${known}: ${next}`
 }
 
-function stateOf({ connected, down, status }: MemberView): string {
+function stateOf({ connected, down, status, isUnasked }: MemberView): string {
   if (status !== undefined) return status.installing === undefined ? status.role : 'installing'
+  if (isUnasked) return 'connected'
   return down ? 'down' : connected ? 'silent' : 'unreachable'
 }
 

@@ -5,6 +5,7 @@
 
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import { type AdminCaller, fetchAdmin, postAdmin, rejectionOf } from '../connect/admin-client.ts'
 import { viewCluster } from '../connect/cluster-view.ts'
 import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
@@ -113,7 +114,8 @@ async function change(
  */
 async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promise<void> {
   const { members } = await viewCluster(serversOf(options), await callerOf(options))
-  const leaderVersion = members.find(({ id }) => id === leader)?.status?.machine.known ?? Number.POSITIVE_INFINITY
+  const { status, isUnasked } = members.find(({ id }) => id === leader) ?? {}
+  const leaderVersion = status?.machine.known ?? (isUnasked ? MACHINE_VERSION_MIN : Number.POSITIVE_INFINITY)
   const newer = members.find(({ status }) => (status?.machine.known ?? 0) > leaderVersion)
   if (newer === undefined) return
   const cause = `the leader ${leader} runs an earlier release than ${newer.id}`
@@ -125,7 +127,7 @@ async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promi
 
 /**
  * Sends a cluster operation to the leader, and returns the resulting members. It tries the servers one by one, until
- * one is the leader or redirects to it. A server that knows no leader may have been removed, so the others are tried
+ * one is the leader, forwards it or redirects to it. A server that knows no leader may have been removed, so the others are tried
  * too. During an election no node knows a leader, so all are tried again until the deadline.
  */
 async function sendToLeader(path: string, body: object, options: ChangeOptions): Promise<Members> {
@@ -164,7 +166,9 @@ async function sendVia(
   for (let hops = 0; hops < HOPS_MAX; hops++) {
     // The node is probed first, so that a hung one, which connects and never answers, does not use up the timeout.
     if ((await fetchAdmin(target, '/livez', caller)) === undefined) {
-      return hops === 0 ? undefined : noLeader(`the leader that ${server} names does not answer`)
+      return hops === 0
+        ? undefined
+        : noLeader(`the leader that ${server} names does not answer at ${new URL(target).host}`)
     }
     const answer = await postAdmin(target, path, body, timeoutMs + RESPONSE_MARGIN_MS, caller)
     if (answer === undefined) {

@@ -3,19 +3,31 @@
  * there is no leader.
  *
  * The nodes' statuses are never merged. The most up-to-date node supplies the status of the cluster and the list of
- * members. Each member supplies its own status.
+ * members. Each member supplies its own status, through a given server if it can: the members' own addresses may lead
+ * nowhere from here, or to another cluster.
  */
+import { pathHint } from '../../../client/connection/connect-diagnosis.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import { PREVIOUS_RELEASE } from '../../../wire/release.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
+import { MEMBERS_WAIT_MS, type MemberStatuses } from '../../base/member-statuses.ts'
 import { type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
 
 /**
  * A member of the cluster, as listed by the most up-to-date node. `status` is the member's own report, and is undefined
  * if the member did not answer.
  */
-export type MemberView = MemberStatus & { readonly status: NodeStatus | undefined }
+export interface MemberView extends MemberStatus {
+  readonly status: NodeStatus | undefined
+  /**
+   * True if the member is connected, but there was no way to ask it: it or the given server runs the previous release, and
+   * its own address does not answer here.
+   */
+  readonly isUnasked?: true
+  /** The alarms of such a member, if a check has asked for them and it has answered. */
+  readonly alarms?: readonly string[] | undefined
+}
 
 export interface Unanswered {
   readonly server: string
@@ -42,10 +54,36 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
     return answer instanceof MeshError ? [{ server, why: answer.message }] : []
   })
   if (statuses.size === 0) throw noStatusError(answers, unanswered)
+  const answering = servers.filter((_, i) => !(answers[i] instanceof MeshError))
+  const unasked = await askThrough(answering, statuses, caller)
   await addMemberStatuses(statuses, caller)
   const seen = [...statuses.values()].reduce((best, other) => (isBetter(other, best) ? other : best))
-  const members = seen.members.map((member) => ({ ...member, status: statuses.get(member.id) }))
+  const members = seen.members.map((member) => {
+    const status = statuses.get(member.id)
+    return {
+      ...member,
+      status,
+      ...(status === undefined && unasked.includes(member.id) && { isUnasked: true as const }),
+    }
+  })
   return { seen, members, unanswered }
+}
+
+/** Adds the statuses that the servers get from the other members. Returns the connected members that they cannot ask. */
+async function askThrough(
+  servers: readonly string[],
+  statuses: Map<string, NodeStatus>,
+  caller: AdminCaller,
+): Promise<readonly string[]> {
+  const listed = [...statuses.values()].flatMap(({ members }) => members)
+  const missing = listed.filter(({ id, connected }) => connected && !statuses.has(id)).map(({ id }) => id)
+  if (missing.length === 0) return []
+  const answers = await Promise.all(servers.map((url) => fetchAdmin(url, '/cluster/status', caller, MEMBERS_WAIT_MS)))
+  const collected = answers.flatMap((answer) => (answer?.ok ? [answer.value as MemberStatuses] : []))
+  for (const status of collected.flatMap((each) => each.statuses)) statuses.set(status.node, status)
+  if (collected.length > 0) return collected.flatMap(({ older }) => older)
+  // The previous release does not have the route.
+  return answers.some((answer) => answer !== undefined && rejectionOf(answer).code === 'NotFound') ? missing : []
 }
 
 async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: AdminCaller): Promise<void> {
@@ -55,12 +93,17 @@ async function addMemberStatuses(statuses: Map<string, NodeStatus>, caller: Admi
     if (url !== undefined && !statuses.has(id)) others.set(id, url)
   }
   const answers = await Promise.all([...others.values()].map((url) => fetchStatus(url, caller)))
-  for (const answer of answers) if (!(answer instanceof MeshError)) statuses.set(answer.node, answer)
+  const clusterIds = [...statuses.values()].flatMap(({ clusterId }) => clusterId ?? [])
+  for (const answer of answers) {
+    if (answer instanceof MeshError) continue
+    const isForeign = answer.clusterId !== undefined && clusterIds.length > 0 && !clusterIds.includes(answer.clusterId)
+    if (!isForeign) statuses.set(answer.node, answer)
+  }
 }
 
 async function fetchStatus(url: string, caller: AdminCaller): Promise<NodeStatus | MeshError> {
   const answer = await fetchAdmin(url, '/status?stateHash=0', caller)
-  if (answer === undefined) return new MeshError('Connection', 'no answer')
+  if (answer === undefined) return new MeshError('Connection', `no answer${pathHint(url)}`)
   if (!answer.ok) return rejectionOf(answer)
   const status = answer.value as NodeStatus
   if (status.machine?.known >= MACHINE_VERSION_MIN) return status

@@ -16,6 +16,8 @@ export interface NodeResources {
   readonly memoryBytes?: number
   /** The number of sessions that are attached to the member. */
   readonly sessions?: number
+  /** How many of the leader's log entries the member lacks. Absent if the leader does not answer. */
+  readonly lagEntries?: number
   /** Alerts about the member, for people to read. */
   readonly alarms?: readonly string[]
   /** The member's process and its limits. Absent if the member has not answered. */
@@ -89,7 +91,8 @@ export type MemberQuery =
   | { readonly kind: 'close'; readonly session: number; readonly epoch: number }
 
 export interface MemberAnswers {
-  readonly resources: NodeResources
+  /** The leader adds the lag of each member. */
+  readonly resources: NodeResources & { readonly lags?: readonly (readonly [node: string, entries: number])[] }
   /** The details of each session's socket, in the order of the query's `sessions`. */
   readonly describe: readonly SocketDetails[]
   /** The sessions whose protocol or client address contains the query's search text. */
