@@ -21,7 +21,6 @@ import { FOLLOWED } from '../gateway/queries/use.ts'
 import { type MemberAnswers, type MemberQuery, queryVersions } from '../peers/member-query.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { RequestStats } from '../requests/request-stats.ts'
-import type { ForwardedOperations } from './forwarded-operations.ts'
 
 /** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
@@ -42,7 +41,7 @@ export interface MemberQueriesOptions {
   readonly isConnected: (peer: string) => boolean
   /** The newest machine version that the release of a connected peer knows. */
   readonly versionOf: (peer: string) => number | undefined
-  readonly operations: () => Pick<ForwardedOperations, 'prepare' | 'poll'>
+  readonly operations: () => { prepare(operation: string): number; poll(ticket: number): MemberAnswers['poll'] }
   readonly describeProcess: (() => NodeResources['process']) | undefined
   readonly status: () => NodeStatus
 }

@@ -98,7 +98,8 @@ it.each(hasAllRuns ? [false, true] : [true])(
     const tracker = new CallTracker()
     const old = await clientOf(sdk, running.urls)
     // It has no health checks, so it also chooses the node that stops.
-    const balancer = closeAfterTest(await Balancer.open(running.urls))
+    const balancer = await Balancer.open(running.urls)
+    closeAfterTest({ close: async () => balancer.close() })
     const present = await clientOf({ connect }, [balancer.url])
     const got: { old: number[]; present: number[] } = { old: [], present: [] }
     for (const [name, client] of Object.entries({ old, present })) {

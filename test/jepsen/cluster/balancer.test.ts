@@ -9,9 +9,10 @@ import { freePorts } from '../../support/place.ts'
 it('takes the healthy nodes in turn, and skips one that refuses', async () => {
   const ports = await freePorts(3)
   const nodes = ports.map((port, i) => createServer((socket) => socket.end(`${i}`)).listen(port, '127.0.0.1'))
-  for (const node of nodes) closeAfterTest({ close: () => void node.close() })
+  for (const node of nodes) closeAfterTest({ close: async () => void node.close() })
   await Promise.all(nodes.map((node) => once(node, 'listening')))
-  const balancer = closeAfterTest(await Balancer.open(ports.map((port) => `ws://127.0.0.1:${port}`)))
+  const balancer = await Balancer.open(ports.map((port) => `ws://127.0.0.1:${port}`))
+  closeAfterTest({ close: async () => balancer.close() })
   const dial = async (times: number) => {
     let answers = ''
     while (answers.length < times)
