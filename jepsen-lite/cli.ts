@@ -11,7 +11,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander'
-import { readTextFile } from '../node/base/text-file.ts'
+import { readConfigFile } from '../node/cli/io/config-file.ts'
 import { networks } from './cluster/networks.ts'
 import { PortError } from './cluster/ports.ts'
 import { nemeses } from './nemeses/index.ts'
@@ -232,13 +232,21 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     bin: path.resolve(bin),
     network,
     nodeOptions: nodeOptions === undefined ? {} : parseObject('--node-options', nodeOptions),
-    config: config === undefined ? undefined : { file: config, options: parseObject(config, readTextFile(config)) },
+    config: config === undefined ? undefined : { file: config, options: readConfig(config) },
     embedded,
     balancer,
     port,
     ...(run && check && { application: { run, check } }),
     ...(concurrency === undefined ? {} : { concurrency }),
     ...(rate === undefined ? {} : { rate }),
+  }
+}
+
+function readConfig(file: string): Record<string, unknown> {
+  try {
+    return readConfigFile(file)
+  } catch (cause) {
+    throw new UsageError((cause as Error).message, { cause })
   }
 }
 

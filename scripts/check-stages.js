@@ -62,7 +62,7 @@ function ciStages(seed) {
     { name: 'types', command: 'npm run types', lane: 'first' },
     { name: 'test', command: TEST, lane: 'computing', hasTests: true },
     { name: 'start', command: 'node scripts/check-start.js' },
-    faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
+    faults('faults-lost-writes', 'queue', 'lost-writes', `${MIXED_ON_SMALL_LOG} --balancer`),
     faults('faults-partition', 'linearizable', 'partition'),
     faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
     { name: 'faults-readme', command: `${README_FAULTS} --seed 7`, repeatOn: VERDICT_UNKNOWN },

@@ -234,7 +234,7 @@ export const areas: readonly Area[] = [
     may: ['client'],
     // Its client for Kafka's protocol encodes requests with the adapter's codec.
     files: {
-      'node/base/text-file.ts': ['jepsen-lite/cli.ts'],
+      'node/cli/io/config-file.ts': ['jepsen-lite/cli.ts'],
       'node/base/shell-word.ts': ['jepsen-lite/report/command.ts'],
       'node/index.ts': ['jepsen-lite/hosts/host.ts'],
       ...Object.fromEntries(
