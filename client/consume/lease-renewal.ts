@@ -86,6 +86,8 @@ export class LeaseRenewal {
   readonly #createdMs: number
   /** How often the leases were in doubt. A renewal confirms nothing if this has changed since it was sent. */
   #doubts = 0
+  /** How long the last confirmed renewal took. */
+  #roundTripMs = 0
   #lastTickMs = 0
   /**
    * The number of the latest delivery when the renewal timer last fired. Deliveries with higher numbers have just
@@ -141,8 +143,11 @@ export class LeaseRenewal {
     }
   }
 
+  /** If a renewal takes most of the lease, less of it must be left. No message would ever start otherwise. */
   isEnough({ confirmedUntilMs }: Delivery, nowMs: number): boolean {
-    return confirmedUntilMs - nowMs >= this.#settings.visibilityTimeoutMs * REMAINING_SHARE_MIN
+    const { visibilityTimeoutMs } = this.#settings
+    const marginMs = Math.min(visibilityTimeoutMs * REMAINING_SHARE_MIN, (visibilityTimeoutMs - this.#roundTripMs) / 2)
+    return confirmedUntilMs - nowMs >= Math.max(0, marginMs)
   }
 
   /**
@@ -206,6 +211,7 @@ export class LeaseRenewal {
       if ((error as MeshError).code !== 'LeaseLost') return
     }
     if (doubts !== this.#doubts) return
+    this.#roundTripMs = this.#clock.now() - nowMs
     for (const delivery of deliveries) {
       if (delivery instanceof ForwardedDelivery) continue
       delivery.confirmedUntilMs = Math.max(delivery.confirmedUntilMs, nowMs + forMs)

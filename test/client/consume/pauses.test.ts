@@ -134,6 +134,16 @@ it('a question without an answer confirms nothing', async () => {
   expect(started).toEqual(['held'])
 })
 
+it('a message starts even if each question takes most of its lease', async () => {
+  const { clock, started, deliver, answer } = await consuming(handler, { visibilityTimeoutMs: 700 })
+  clock.stall(900)
+  deliver()
+  await clock.settle()
+  clock.stall(600)
+  await answer()
+  expect(started).toEqual(['held'])
+})
+
 it('nothing starts while an embedded node has no leader, even if it arrives only then', async () => {
   const { node, clock, started, deliver, answer } = await consuming(handler)
   node.socket.say(FrameKind.leader, { hasLeader: false })
