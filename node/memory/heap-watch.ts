@@ -270,8 +270,8 @@ export class HeapWatch {
 
 /** Whether the live objects exceed this size. May run a blocking garbage collection to find out. */
 function exceeds(heap: Heap, bytes: number): boolean {
-  if (heap.usedBytes() <= bytes) return false
-  heap.collectNow()
+  // A collection that only completes an incremental one keeps what has died since that began, so it may take two.
+  for (let i = 0; i < 2 && heap.usedBytes() > bytes; i++) heap.collectNow()
   return heap.usedBytes() > bytes
 }
 

@@ -2,38 +2,39 @@
  * The JavaScript heap of this thread, as V8 reports and collects it. Bun and Deno imitate only some of Node's functions
  * for that, and the others throw.
  */
-import { totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
+import v8, { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { measureMemory, runInNewContext } from 'node:vm'
-import { resourceLimits } from 'node:worker_threads'
+import { heapLimitBytes } from '../base/heap-limit.ts'
 import type { Heap } from './heap-watch.ts'
 
-const MIB = 1024 * 1024
-/** The part of V8's `heap_size_limit` that belongs to the young generation, by default or on this worker thread. */
-const YOUNG_BYTES = (resourceLimits?.maxYoungGenerationSizeMb ?? 96) * MIB
+/** The elements of an array that is just too small for V8's space for large objects. */
+const FILLER_LENGTH = 8_000
+const FILLER_BYTES = 8 * FILLER_LENGTH
+/** Keeps the compiler from removing the allocations. */
+const fillers: unknown[] = []
+
+/** Makes V8 collect the young generation, by filling the rest of it with garbage. That needs no flag. */
+export function collectYoungGeneration(): void {
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')!
+  for (let left = young.space_available_size; left > -FILLER_BYTES; left -= FILLER_BYTES) {
+    fillers[0] = new Array(FILLER_LENGTH)
+  }
+  fillers[0] = undefined
+}
 
 let collector: NodeJS.GCFunction | undefined
 
-/** Returns V8's function for a collection, without making it a global of the program. */
+/** Returns V8's function for a collection. Its flag is set only for the moment that it takes to get the function. */
 export function loadCollector(): NodeJS.GCFunction {
-  if (globalThis.gc !== undefined) return globalThis.gc
-  if (collector === undefined) setFlagsFromString('--expose-gc')
-  collector ??= runInNewContext('gc') as NodeJS.GCFunction
-  return collector
-}
-
-/** The size of the old generation at which V8 aborts the process. */
-export function heapLimitBytes(): number {
-  // Bun's engine has no such limit, and reports a multiple of its present size.
-  if (process.versions.bun !== undefined) return totalmem()
-  const flags = [process.env.NODE_OPTIONS ?? '', ...process.execArgv].join(' ')
-  const chosenMib = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
-  const { heap_size_limit: totalBytes } = getHeapStatistics()
-  // On a host with little memory, V8's young generation is smaller than `YOUNG_BYTES`. So subtract at most a quarter.
-  const estimate = Math.max(totalBytes - YOUNG_BYTES, 0.75 * totalBytes)
-  // The flag also overrides the `resourceLimits` of a worker thread, but only if the process was started with it.
-  return chosenMib > 0 && chosenMib * MIB < totalBytes ? chosenMib * MIB : estimate
+  collector ??= globalThis.gc ?? runInNewContext('globalThis.gc')
+  // Another thread may unset the flag in between.
+  for (let tries = 0; collector === undefined && tries < 10; tries++) {
+    setFlagsFromString('--expose-gc')
+    collector = runInNewContext('globalThis.gc')
+    setFlagsFromString('--no-expose-gc')
+  }
+  return collector!
 }
 
 export class ProcessHeap implements Heap {
@@ -53,8 +54,14 @@ export class ProcessHeap implements Heap {
     return getHeapStatistics().external_memory
   }
 
+  /** The end of a heap profile collects without a flag. The process may belong to a service that embeds the node. */
   collectNow(): void {
-    loadCollector()()
+    try {
+      v8.startHeapProfile({ forceGC: true }).stop()
+    } catch {
+      // Another profile is running, or the runtime lacks that function, as Node 26.0 does.
+      loadCollector()()
+    }
   }
 
   /**

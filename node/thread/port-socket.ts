@@ -1,6 +1,6 @@
 /** The node's end of the connection to a client on the host's thread. */
 import { isInvariantError } from '../../raft/index.ts'
-import { loadCollector } from '../memory/process-heap.ts'
+import { collectYoungGeneration } from '../memory/process-heap.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import { FramePort, type PortEnd } from './frame-port.ts'
 
@@ -16,7 +16,7 @@ function countReceived(bytes: number): void {
   uncollectedBytes += bytes
   if (uncollectedBytes < COLLECTION_BYTES) return
   uncollectedBytes = 0
-  if (CAN_COLLECT) loadCollector()({ type: 'minor' })
+  if (CAN_COLLECT) collectYoungGeneration()
 }
 
 export class PortSocket extends FramePort implements FrameSocket {

@@ -5,6 +5,7 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Worker, type WorkerOptions } from 'node:worker_threads'
 import { MeshError } from '../../wire/errors.ts'
+import { heapFlags } from '../base/heap-limit.ts'
 import type { ThreadData } from './messages.ts'
 
 const MIB = 1024 * 1024
@@ -14,7 +15,7 @@ const HEAP_MIB_MIN = 128
 const YOUNG_MIB = 48
 /** The flags of the process that each thread has for itself, and that concern a node. */
 const INHERITED_FLAGS =
-  /(?<!\S)--(enable-source-maps|no-warnings|no-deprecation|preserve-symlinks|tls-m(in|ax)-v1\.\d|(no-)?network-family-autoselection|(dns-result-order|max[-_]old[-_]space[-_]size)=\S+)(?!\S)/g
+  /(?<!\S)--(enable-source-maps|no-warnings|no-deprecation|preserve-symlinks|tls-m(in|ax)-v1\.\d|(no-)?network-family-autoselection|dns-result-order=\S+)(?!\S)/g
 
 export function spawnThread(data: ThreadData, heapBudgetBytes: unknown): Worker {
   // The thread validates the budget, like all options.
@@ -64,7 +65,9 @@ function missing(file: string): MeshError {
 function withoutPreloads(): WorkerOptions {
   if ((process.versions.pnp ?? process.versions.deno) !== undefined) return {}
   const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ').match(INHERITED_FLAGS) ?? []
+  // These apply to the thread in any case. It gets them only so that it can tell its heap's limit.
+  const sizes = Object.entries(heapFlags()).map(([name, value]) => `--${name}=${value}`)
   // The node's use of `vm.measureMemory` does not concern the service.
-  const options = [...flags, '--disable-warning=ExperimentalWarning'].join(' ')
+  const options = [...flags, ...sizes, '--disable-warning=ExperimentalWarning'].join(' ')
   return { execArgv: [], env: { ...process.env, NODE_OPTIONS: options } }
 }

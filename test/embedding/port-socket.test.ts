@@ -1,4 +1,4 @@
-import { constants, PerformanceObserver } from 'node:perf_hooks'
+import { GCProfiler } from 'node:v8'
 import { expect, it } from 'vitest'
 import { FramePort, portEnds } from '../../node/thread/frame-port.ts'
 import { PortSocket } from '../../node/thread/port-socket.ts'
@@ -7,23 +7,25 @@ import { eventually } from '../support/eventually.ts'
 const MIB = 1024 * 1024
 
 it("collects the young generation of the node's thread once for each 8 MiB from the host", async () => {
-  const kinds: number[] = []
-  const observer = new PerformanceObserver((list) => {
-    for (const entry of list.getEntries()) {
-      const { kind, flags } = entry.toJSON().detail
-      if (flags & constants.NODE_PERFORMANCE_GC_FLAGS_FORCED) kinds.push(kind)
-    }
-  })
-  observer.observe({ type: 'gc' })
   const [hosts, nodes] = portEnds()
   const [host, socket] = [new FramePort(hosts, () => {}), new PortSocket(nodes)]
+  /** The frames of a batch are read without a pause, so nothing else allocates between two of them. */
+  const collections: number[] = []
+  let profiler: GCProfiler | undefined
+  socket.receive = () => {
+    collections.push(profiler?.stop().statistics.length ?? 0)
+    profiler = new GCProfiler()
+    profiler.start()
+  }
   try {
     for (let i = 0; i < 16; i++) host.send(new Uint8Array(MIB))
-    await eventually(() => expect(kinds).toHaveLength(2))
-    // V8 turns one into a full collection if that is due anyway.
-    expect(kinds).toContain(constants.NODE_PERFORMANCE_GC_MINOR)
+    await eventually(() => expect(collections).toHaveLength(16))
+    const afterMib = collections.flatMap((count, i) => (count > 0 ? [i + 1] : []))
+    expect(afterMib).toEqual(expect.arrayContaining([8, 16]))
+    // V8 may make one of its own meanwhile.
+    expect(afterMib.length).toBeLessThan(5)
   } finally {
-    observer.disconnect()
+    profiler?.stop()
     host.close()
     socket.close()
   }

@@ -7,7 +7,7 @@ const program = `
   import { syncBuiltinESMExports } from 'node:module'
   import v8 from 'node:v8'
   import vm from 'node:vm'
-  v8.getHeapSpaceStatistics = vm.measureMemory = () => {
+  v8.getHeapSpaceStatistics = v8.startHeapProfile = vm.measureMemory = () => {
     throw new Error('not implemented')
   }
   syncBuiltinESMExports()
@@ -23,4 +23,19 @@ it('is measured and collected by the remaining functions', async () => {
   const args = ['--input-type=module', '--eval', program]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   expect(JSON.parse(stdout)).toEqual({ hasSize: true, collections: 2 })
+})
+
+it.each(['', 'v8.startHeapProfile()'])('is collected after %j, and the flags stay as they were', async (before) => {
+  const program = `
+    import v8 from 'node:v8'
+    import { ProcessHeap } from './node/memory/process-heap.ts'
+    const heap = new ProcessHeap()
+    const garbage = new WeakRef({})
+    await new Promise(setImmediate)
+    ${before}
+    const tag = v8.cachedDataVersionTag()
+    heap.collectNow()
+    console.log(JSON.stringify({ isFreed: !garbage.deref(), hasSameFlags: v8.cachedDataVersionTag() === tag }))`
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program])
+  expect(JSON.parse(stdout)).toEqual({ isFreed: true, hasSameFlags: true })
 })

@@ -266,7 +266,7 @@ export const areas: readonly Area[] = [
       'node/server.ts': ['node/cli/local/start.ts'],
       'node/adapters/shared/adapter.ts': ['node/cli/local'],
       'node/memory/heap-watch.ts': ['node/cli/process'],
-      'node/memory/process-heap.ts': ['node/cli/local/start.ts', 'node/cli/process'],
+      'node/memory/process-heap.ts': ['node/cli/process'],
       'node/adapters/amqp/definitions/translate.ts': ['node/cli/queues/definitions.ts'],
       'node/redis-keyspace/base/glob.ts': ['node/cli/migrate'],
       'node/redis-keyspace/base/names.ts': ['node/cli/migrate'],

@@ -107,7 +107,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { disablePretenuring, keepBufferHeadroom, keepHeapHeadroom, limitYoungGeneration } = await import(
     '../process/heap-headroom.ts'
   )
-  const { heapLimitBytes } = await import('../../memory/process-heap.ts')
+  const { heapLimitBytes } = await import('../../base/heap-limit.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // A signal that arrived during the imports is still pending. Node runs its handler between two immediates.
   await setImmediate().then(() => setImmediate())

@@ -12,8 +12,8 @@ import { totalmem } from 'node:os'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
+import { heapLimitBytes } from '../../base/heap-limit.ts'
 import { WATERMARKS } from '../../memory/heap-watch.ts'
-import { heapLimitBytes } from '../../memory/process-heap.ts'
 
 const HEADROOM_BYTES = 48 * 1024 * 1024
 /** The value for V8's `--heap-growing-percent` is rounded to a multiple of this, so that it changes rarely. */

@@ -1,9 +1,9 @@
 /** INFO, ROLE, WAIT, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 
 import { arch, machine, totalmem, type } from 'node:os'
-import { getHeapStatistics } from 'node:v8'
 import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { systemClock } from '../../../base/clock.ts'
+import { heapLimitBytes } from '../../../base/heap-limit.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../redis-keyspace/base/replies.ts'
@@ -82,7 +82,8 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     ),
   Cluster: () => ({ cluster_enabled: 0 }),
   Limits({ services }) {
-    const fields: Fields = { heap_limit: getHeapStatistics().heap_size_limit }
+    const budgetBytes = services.host.config.heapBudgetBytes || Number.POSITIVE_INFINITY
+    const fields: Fields = { heap_limit: Math.min(budgetBytes, heapLimitBytes()) }
     fields.resident_prefixes = JSON.stringify(services.host.redis.residentPrefixes)
     // `meshmq migrate` of 0.8.0 copies groups into memory only with this field. It goes after the release 0.9.0.
     fields.resident_groups = 1
