@@ -33,6 +33,9 @@ spec:
           mountPath: /tmp
         - name: store
           mountPath: /store
+        - name: backups
+          mountPath: /backups
+          readOnly: true
   volumes:
     - name: data
       persistentVolumeClaim: { claimName: data-MEMBER }
@@ -40,3 +43,5 @@ spec:
       emptyDir: {}
     - name: store
       secret: { secretName: meshmq-backup, optional: true }
+    # For a restore from the chart's `backup.claimName`, replace `emptyDir` with that claim.
+    - { name: backups, emptyDir: {} }

@@ -71,13 +71,19 @@ spec:
   # No node is ready before all of them have bootstrapped the cluster, so they have to start together. Updates still go
   # one by one.
   podManagementPolicy: Parallel
+  # Without this line Kubernetes adds `partition: 0`, and replaces every old pod that is deleted during an update with a
+  # new one, even while the first new pod fails to start.
+  updateStrategy: { type: RollingUpdate }
+  # A new pod has a new address, and the cluster's DNS may give the old one for 30 seconds. Two pods that were replaced
+  # within that time cannot find each other, so they have no quorum when the third one stops.
+  minReadySeconds: 30
   selector:
     matchLabels: { app: meshmq }
   template:
     metadata:
       labels: {"app":"meshmq"}
     spec:
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 35
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -141,7 +147,7 @@ spec:
                 configMapKeyRef: { name: meshmq-members, key: cluster }
             # The heap follows from the memory limit below, less the room for buffers and Lua. Change both together.
             - name: NODE_OPTIONS
-              value: --max-old-space-size=1088
+              value: --max-old-space-size=1200
             - name: MESHMQ_SECRET
               valueFrom:
                 secretKeyRef: { name: meshmq, key: secret }
@@ -165,6 +171,11 @@ spec:
               containerPort: 6379
             - name: sqs
               containerPort: 9324
+          # A Service still sends new connections to a pod for a moment after its deletion. The grace period leaves the
+          # node 30 seconds after this.
+          lifecycle:
+            preStop:
+              sleep: { seconds: 5 }
           # A node reads its data before it listens.
           startupProbe:
             httpGet: { path: /livez, port: meshmq, scheme: HTTP }

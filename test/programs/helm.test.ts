@@ -1,22 +1,26 @@
 /** The Helm chart, with real Helm and a real API server. There is no kubelet, so no pod runs. */
-import { execFile, spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFile, execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
-import type { Volume, VolumeMount } from 'kubernetes-types/core/v1.js'
+import type { Container, PodTemplateSpec, Volume, VolumeMount } from 'kubernetes-types/core/v1.js'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
+import { WATERMARKS } from '../../node/memory/heap-watch.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { configOf } from '../deploy/config-of.ts'
 import { LoopbackMesh } from '../integration/mesh.ts'
 import { NEWEST_RELEASE } from '../releases/releases.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { eventually } from '../support/eventually.ts'
 import { Kubernetes } from '../support/kubernetes.ts'
 
 const root = path.resolve(import.meta.dirname, '../..')
 const CHART = 'deploy/helm/meshmq'
 const MINUTES = 300_000
+const YOUNG_MIB = 96
 
 const authority = new TestAuthority()
 const kubernetes = new Kubernetes()
@@ -28,12 +32,38 @@ afterEach(() => vi.unstubAllEnvs())
 const helm = (args: readonly string[], values: object = {}) =>
   kubernetes.run('helm', [...args, '--values', '-'], JSON.stringify(values))
 
-function render(values: object) {
-  const objects = parseAllDocuments(helm(['template', 'mq', CHART, '--namespace', 'shop'], values)).map((each) =>
-    each.toJS(),
-  )
+function render(values: object, ...flags: string[]) {
+  const text = helm(['template', 'mq', CHART, '--namespace', 'shop', ...flags], values)
+  const objects = parseAllDocuments(text).map((each) => each.toJS())
   const set = objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet
   return { objects, set, container: set.spec!.template.spec!.containers[0]! }
+}
+
+/** The Jobs that run before an upgrade. */
+function checksOf(values: object) {
+  const { objects } = render(values, '--is-upgrade')
+  const [options, quorum] = objects.filter(({ metadata }) => metadata.annotations?.['helm.sh/hook'] === 'pre-upgrade')
+  return { options: options.spec.template, quorum: quorum.spec.template }
+}
+
+/** Writes the file that the kubelet makes of a pod's annotation, and returns its path. */
+function optionsFileOf({ metadata, spec }: PodTemplateSpec): string {
+  const mount = spec!.containers[0]!.volumeMounts!.find(({ mountPath }) => mountPath === '/options')
+  const [item] = spec!.volumes!.find(({ name }) => name === mount!.name)!.downwardAPI!.items!
+  const [, key] = /^metadata\.annotations\['(.+)'\]$/.exec(item!.fieldRef!.fieldPath)!
+  writeFileSync(file(item!.path), metadata!.annotations![key!]!)
+  return file(item!.path)
+}
+
+/** The heap that a node counts with the variables of this container, and the size of both of V8's generations, in MiB. */
+function heapOf({ env }: Container): [heap: number, total: number] {
+  const program = `
+    import { getHeapStatistics } from 'node:v8'
+    import { heapLimitBytes } from './node/base/heap-limit.ts'
+    console.log(JSON.stringify([heapLimitBytes(), getHeapStatistics().heap_size_limit].map((bytes) => bytes / 2 ** 20)))`
+  const NODE_OPTIONS = env!.find(({ name }) => name === 'NODE_OPTIONS')!.value
+  const args = ['--input-type=module', '--eval', program]
+  return JSON.parse(execFileSync(process.execPath, args, { cwd: root, env: { NODE_OPTIONS }, encoding: 'utf8' }))
 }
 
 const everything = {
@@ -96,11 +126,22 @@ describe('the chart', { timeout: MINUTES }, () => {
     ['64Gi', 65_536, 512],
   ])('fills a limit of %s with the heap, the buffers and a long Lua script', (memory, limit, buffers) => {
     const { container } = render({ resources: { limits: { memory } }, bufferMemory: `${buffers}Mi` })
-    const option = container.env!.find(({ name }) => name === 'NODE_OPTIONS')!.value!
-    const heap = Number(/^--max-old-space-size=(\d+)$/.exec(option)![1]) + 192
-    const spare = limit - buffers - heap - Math.min(Math.max(heap / 5, 64), 1024)
+    const [heap, total] = heapOf(container)
+    // V8's young generation is smaller on a machine with less than 4 GiB.
+    expect(total - heap).toBeLessThanOrEqual(YOUNG_MIB)
+    const spare = limit - buffers - YOUNG_MIB - heap - Math.min(Math.max(heap / 5, 64), 1024)
     expect(Math.floor(spare / 2)).toBe(0)
     expect(container.resources).toMatchObject({ limits: { memory }, requests: { memory } })
+  })
+
+  it('gives a node the heap that the manual lists', () => {
+    const page = readFileSync(path.join(root, 'docs/operations/resources.md'), 'utf8')
+    const rows = ['1Gi', '2Gi', '4Gi', '8Gi'].map((memory) => {
+      const [heap] = heapOf(render({ resources: { limits: { memory } } }).container)
+      const sizes = [heap, Math.floor(WATERMARKS.high * heap)].map((mib) => `${mib.toLocaleString('en')} MiB`)
+      return `| \`${memory}\` | ${sizes.join(' | ')} | ${heap} |`
+    })
+    expect(page.match(/^\| `\dGi`.*$/gm)).toEqual(rows)
   })
 
   it.each<[object, string]>([
@@ -120,7 +161,7 @@ describe('the chart', { timeout: MINUTES }, () => {
   })
 
   it('gives a node options that it accepts, with TLS and only some protocols', async () => {
-    const { objects, container } = render(everything)
+    const { objects, set, container } = render(everything)
     const { cert, key, ca } = await authority.sign('node', ['mq-4.mq-members.shop.svc'])
     const inPod = {
       '$(POD_NAME)': 'mq-4',
@@ -129,9 +170,8 @@ describe('the chart', { timeout: MINUTES }, () => {
       '/tls/tls.crt': cert,
       '/tls/tls.key': key,
       '/tls/ca.crt': ca,
-      '/options/node.json': file('node.json'),
+      '/options/node.json': optionsFileOf(set.spec!.template),
     }
-    writeFileSync(file('node.json'), objects.find(({ metadata }) => metadata.name === 'mq-options').data['node.json'])
     vi.stubEnv('MESHMQ_SECRET', 'the-secret-of-the-members')
     vi.stubEnv('MESHMQ_TOKENS', 'the-token-of-the-node')
     const config = await configOf(
@@ -180,6 +220,18 @@ describe('the chart', { timeout: MINUTES }, () => {
     }
   })
 
+  it("mounts the backups' claim in the pod that restores, by the manual's command", () => {
+    const page = readFileSync(path.join(root, 'docs/operations/backup.md'), 'utf8')
+    const [command] = /sed ".*claimName.*" deploy\/volume-pod.yaml/.exec(page)!
+    const restore = parse(execFileSync('/bin/sh', ['-c', `id=mq-1; ${command}`], { cwd: root, encoding: 'utf8' }))
+    const { objects } = render({ backup: { claimName: 'backups' } })
+    for (const { spec } of [restore, objects.find(({ kind }) => kind === 'CronJob').spec.jobTemplate.spec.template]) {
+      const mount = spec.containers[0].volumeMounts.find(({ mountPath }: VolumeMount) => mountPath === '/backups')
+      expect(spec.volumes).toContainEqual({ name: mount.name, persistentVolumeClaim: { claimName: 'backups' } })
+    }
+    expect(restore.spec.volumes[0].persistentVolumeClaim.claimName).toBe('data-mq-1')
+  })
+
   it("prefers separate machines where there are no zones, beside the user's own affinity", () => {
     const { podAntiAffinity } = render(everything).set.spec!.template.spec!.affinity!
     expect(podAntiAffinity).toMatchObject({
@@ -193,6 +245,62 @@ describe('the chart', { timeout: MINUTES }, () => {
     expect(podOf({ definitions: { file: '{}' } })).toEqual(podOf({}))
     expect(podOf({ replicas: 7 })).toEqual(podOf({}))
     expect(podOf({ nodeOptions: { clusterName: 'other' } })).not.toEqual(podOf({}))
+  })
+
+  it('keeps the options out of every object that the pods of an older revision read', () => {
+    const others = (nodeOptions: object) => render({ nodeOptions }).objects.filter(({ kind }) => kind !== 'StatefulSet')
+    expect(others({ conectionsMax: 500 })).toEqual(others({ connectionsMax: 500 }))
+    const { set } = render({ nodeOptions: { clusterName: 'a' }, podAnnotations: { 'meshmq/options': '{}', team: 'b' } })
+    expect(set.spec!.template.metadata!.annotations).toEqual({ 'meshmq/options': '{"clusterName":"a"}', team: 'b' })
+  })
+
+  it('lets a deleted pod accept for five more seconds, and then gives its node 30 to stop', () => {
+    const { set, container } = render({})
+    expect(container.lifecycle).toEqual({ preStop: { sleep: { seconds: 5 } } })
+    expect(set.spec!.template.spec!.terminationGracePeriodSeconds).toBe(35)
+  })
+
+  it("replaces the next pod only when the cluster's DNS knows the last one", () => {
+    expect(render({}).set.spec!.minReadySeconds).toBe(30)
+  })
+
+  it('checks only before an upgrade, with pods that get no clients and need no object of that upgrade', () => {
+    expect(JSON.stringify(render(everything).objects)).not.toContain('pre-upgrade')
+    for (const { metadata, spec } of Object.values(checksOf(everything))) {
+      expect(metadata.labels.app).not.toBe('mq')
+      expect(spec.serviceAccountName).toBeUndefined()
+    }
+    for (const { spec } of Object.values(checksOf({ serviceAccount: { name: 'own' } })))
+      expect(spec.serviceAccountName).toBe('own')
+  })
+
+  it.each<[object, number, string]>([
+    [{ nodeOptions: { connectionsMax: 500 } }, 0, 'the options are valid'],
+    [{ nodeOptions: { conectionsMax: 500 } }, 2, 'conectionsMax'],
+    [{ nodeOptions: { connectionsMax: -1 } }, 2, 'connectionsMax'],
+    [{ nodeOptions: { connectionsMax: 500 }, extraArgs: ['--orgin=a'] }, 2, '--orgin'],
+  ])('checks the options %j before an upgrade', async (values, exitCode, text) => {
+    const { options } = checksOf(values)
+    const args = options.spec.containers[0].args.map((arg: string) =>
+      arg
+        .replaceAll('$(POD_NAMESPACE)', 'shop')
+        .replace('/options/node.json', optionsFileOf(options))
+        .replace('/data', file('data')),
+    )
+    const { code, stdout, stderr } = await runCli(args, {
+      environment: { MESHMQ_SECRET: 's'.repeat(32), MESHMQ_TOKENS: 't'.repeat(32) },
+    })
+    expect([code, stdout + stderr]).toEqual([exitCode, expect.stringContaining(text)])
+    expect(existsSync(file('data'))).toBe(false)
+  })
+
+  it.each([3, 2])('lets an upgrade of %i nodes begin only while all of them run', async (count) => {
+    const { args } = checksOf({ replicas: count }).quorum.spec.containers[0]
+    const mesh = closeAfterTest(await LoopbackMesh.start({}, count))
+    const check = async () => (await runCli([...args, '--server', mesh.url('n1')])).code
+    await eventually(async () => expect(await check()).toBe(0), { withinMs: MINUTES })
+    await mesh.stopNode('n2')
+    expect(await check()).toBeGreaterThan(0)
   })
 
   it("has Jobs that import the manual's definitions and back them up, and that no Service selects", async () => {
@@ -244,6 +352,10 @@ describe('the chart', { timeout: MINUTES }, () => {
 describe('an API server', { timeout: MINUTES }, () => {
   const kubectl = (...args: string[]) => kubernetes.run('kubectl', args)
 
+  /** With a `partition`, Kubernetes would make every deleted pod from the newest template. */
+  const strategyIn = (namespace: string) =>
+    JSON.parse(kubectl('get', 'statefulset', 'mq', '-n', namespace, '-o', 'jsonpath={.spec.updateStrategy}'))
+
   beforeAll(() => kubernetes.startApiServer(), 2 * MINUTES)
 
   /** Applies the objects strictly, in a new namespace that warns of pods below the Pod Security Standard `restricted`. */
@@ -258,9 +370,10 @@ describe('an API server', { timeout: MINUTES }, () => {
   }
 
   it('accepts the objects for all values', () => {
-    const objects = render(everything).objects.filter(({ kind }) => kind !== 'ServiceMonitor')
+    const objects = render(everything, '--is-upgrade').objects.filter(({ kind }) => kind !== 'ServiceMonitor')
     const manifest = objects.map((object) => JSON.stringify(object)).join('\n')
     expect(applyIn('all-values', manifest)).toContain('statefulset.apps/mq created')
+    expect(strategyIn('all-values')).toEqual({ type: 'RollingUpdate' })
   })
 
   it.each(['--reuse-values', '--reset-values'])("upgrades the last release's chart with %s", (flag) => {
@@ -268,9 +381,24 @@ describe('an API server', { timeout: MINUTES }, () => {
     const old = path.join(root, 'test/releases', NEWEST_RELEASE.release, 'chart.tar.gz')
     helm(['install', 'mq', old, '--namespace', namespace, '--create-namespace'], { tls: everything.tls })
     const { tls, labels, nodeOptions, serviceAccount } = everything
-    helm(['upgrade', 'mq', CHART, '--namespace', namespace, flag], { tls })
+    // No Job runs here, so the checks never pass.
+    expect(() => helm(['upgrade', 'mq', CHART, '--namespace', namespace, '--timeout=1s', flag], { tls })).toThrow(
+      'pre-upgrade hooks failed',
+    )
+    expect(kubectl('get', 'statefulset', 'mq', '-n', namespace, '-o', 'jsonpath={.metadata.generation}')).toBe('1')
+    // The step of the upgrade notes.
+    const patch = '{"spec":{"updateStrategy":{"rollingUpdate":null}}}'
+    kubectl('patch', 'statefulset', 'mq', '-n', namespace, '--type', 'merge', '--patch', patch)
+    helm(['upgrade', 'mq', CHART, '--namespace', namespace, '--no-hooks', flag], { tls })
+    expect(strategyIn(namespace)).toEqual({ type: 'RollingUpdate' })
     const backup = { destination: 's3://acme/backups/' }
-    helm(['upgrade', 'mq', CHART, '--namespace', namespace, flag], { tls, labels, nodeOptions, serviceAccount, backup })
+    helm(['upgrade', 'mq', CHART, '--namespace', namespace, '--no-hooks', flag], {
+      tls,
+      labels,
+      nodeOptions,
+      serviceAccount,
+      backup,
+    })
     const get = (kind: string, name: string) => JSON.parse(kubectl('get', kind, name, '-n', namespace, '-o', 'json'))
     const { metadata, spec } = get('statefulset', 'mq').spec.template
     expect(metadata.labels).toEqual({ app: 'mq', team: 'shop' })
@@ -282,12 +410,15 @@ describe('an API server', { timeout: MINUTES }, () => {
     applyIn('taken-over', readFileSync(path.join(root, 'deploy/kubernetes/meshmq.yaml'), 'utf8'))
     const release = ['meshmq', CHART, '--namespace', 'taken-over']
     helm(['install', ...release, '--take-ownership', '--force-conflicts'])
-    helm(['upgrade', ...release, '--force-conflicts'], { replicas: 5, resources: { limits: { memory: '4Gi' } } })
+    helm(['upgrade', ...release, '--no-hooks', '--force-conflicts'], {
+      replicas: 5,
+      resources: { limits: { memory: '4Gi' } },
+    })
     const { spec } = JSON.parse(kubectl('get', 'statefulset', 'meshmq', '-n', 'taken-over', '-o', 'json'))
     expect(spec.replicas).toBe(5)
     expect(spec.template.spec.containers[0].env).toContainEqual({
       name: 'NODE_OPTIONS',
-      value: '--max-old-space-size=2794',
+      value: '--max-old-space-size=2906',
     })
   })
 })

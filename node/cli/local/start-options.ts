@@ -45,6 +45,7 @@ export interface StartCommandOptions {
   readonly bucketLocalBytes?: number
   readonly logLevel?: string
   readonly json?: boolean
+  readonly dryRun?: boolean
   /** The values of the adapters' flags, by flag name, such as `amqp` for `--amqp`. */
   readonly [adapter: string]: unknown
 }

@@ -5,7 +5,7 @@ import type { Command } from 'commander'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
 import { kebabCase } from '../../base/option-names.ts'
-import { outliveOutput } from '../io/output.ts'
+import { outliveOutput, printLine } from '../io/output.ts'
 import { collectList, collectMembers, collectTokens, logLevelOption } from '../io/parse.ts'
 import { parseSize } from '../io/size.ts'
 import { stopRequest } from '../process/signals.ts'
@@ -81,6 +81,7 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
     )
     .addOption(logLevelOption('default: info'))
     .option('--json', 'log as JSON lines')
+    .option('--dry-run', 'check the options and exit, without opening the data directory or a port')
     .addHelpText(
       'after',
       `
@@ -94,7 +95,14 @@ On a non-loopback address a node needs a secret (or --tls-ca) and tokens, of at 
 around them is ignored. To rotate the secret, MESHMQ_SECOND_SECRET names another one that the node accepts.
 Ctrl-C, SIGTERM or SIGHUP stops the node gracefully. A second signal, at least half a second later, ends it at once.`,
     )
-    .action((options: StartCommandOptions) => runNode(options, adapters))
+    .action((options: StartCommandOptions) => (options.dryRun ? checkOptions : runNode)(options, adapters))
+}
+
+async function checkOptions(options: StartCommandOptions, adapters: AdapterList): Promise<void> {
+  const { gatherOptions } = await import('./start-options.ts')
+  const { parseNodeOptions } = await import('../../config/config.ts')
+  parseNodeOptions(gatherOptions(options, adapters), adapters)
+  await printLine('the options are valid')
 }
 
 async function runNode(options: StartCommandOptions, adapters: AdapterList): Promise<void> {

@@ -33,9 +33,9 @@ further labels.
 {{- end -}}
 
 {{/*
-The value of --max-old-space-size, in MiB. The memory limit must hold the buffers, the heap, and the memory of a long Lua
-script, which is a fifth of the heap, at least 64 MiB and at most 1 GiB. The heap includes V8's young generation, which
-takes up to 192 MiB beside the old space.
+The value of --max-old-space-size, in MiB. A node counts it as its heap. The memory limit must hold the buffers, the heap,
+V8's young generation of up to 96 MiB, and the memory of a long Lua script, which is a fifth of the heap, at least 64 MiB
+and at most 1 GiB.
 */}}
 {{- define "meshmq.oldSpaceMib" -}}
 {{- $buffers := include "meshmq.mib" .Values.bufferMemory -}}
@@ -43,6 +43,6 @@ takes up to 192 MiB beside the old space.
 {{- if lt $room 384 -}}
 {{- fail (printf "resources.limits.memory must be at least %dMi, which is 384Mi more than bufferMemory" (add $buffers 384)) -}}
 {{- end -}}
-{{- $heap := max (div (mul $room 5) 6) (sub $room 1024) -}}
-{{- sub $heap 192 -}}
+{{- $room = sub $room 96 -}}
+{{- min (sub $room 64) (max (div (mul $room 5) 6) (sub $room 1024)) -}}
 {{- end -}}

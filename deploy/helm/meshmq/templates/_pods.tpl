@@ -21,7 +21,7 @@ securityContext:
 
 {{/* The fields that the nodes' pods and those of the Jobs share. */}}
 {{- define "meshmq.podFields" -}}
-terminationGracePeriodSeconds: 30
+terminationGracePeriodSeconds: 35
 securityContext:
   runAsNonRoot: true
   runAsUser: 1000

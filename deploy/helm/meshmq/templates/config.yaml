@@ -20,13 +20,3 @@ metadata:
   labels: {{ include "meshmq.labels" (list . $name) }}
 data:
   cluster: {{ include "meshmq.members" . | replace "$(POD_NAMESPACE)" .Release.Namespace }}
-{{- with .Values.nodeOptions }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}-options
-  labels: {{ include "meshmq.labels" (list $ $name) }}
-data:
-  node.json: {{ toJson . | quote }}
-{{- end }}

@@ -1,26 +1,6 @@
 {{- $name := .Release.Name -}}
-{{- $secret := .Values.secretName | default $name -}}
 {{- $scheme := ternary "HTTPS" "HTTP" (ne .Values.tls.secretName "") -}}
-{{- $ports := include "meshmq.adapterPorts" . | fromJsonArray -}}
-{{- $volumes := .Values.extraVolumes | default list -}}
-{{- $mounts := .Values.extraVolumeMounts | default list -}}
-{{- $annotations := deepCopy (.Values.podAnnotations | default dict) -}}
-{{- $cliEnv := dict -}}
-{{- with .Values.tls.secretName -}}
-{{- /* For `kubectl exec`: the image's default of ws://127.0.0.1 fits neither a TLS port nor the certificate. */ -}}
-{{- $_ := set $cliEnv "MESHMQ_SERVERS" (printf "wss://$(POD_NAME).%s-members.$(POD_NAMESPACE).svc:7101" $name) -}}
-{{- if $.Values.tls.hasCa -}}
-{{- $_ := set $cliEnv "MESHMQ_TLS_CA" "/tls/ca.crt" -}}
-{{- end -}}
-{{- $volumes = append $volumes (dict "name" "tls" "secret" (dict "secretName" . "defaultMode" 0440)) -}}
-{{- $mounts = append $mounts (dict "name" "tls" "mountPath" "/tls" "readOnly" true) -}}
-{{- end -}}
-{{- with .Values.nodeOptions -}}
-{{- $volumes = append $volumes (dict "name" "options" "configMap" (dict "name" (printf "%s-options" $name))) -}}
-{{- $mounts = append $mounts (dict "name" "options" "mountPath" "/options" "readOnly" true) -}}
-{{- /* A node reads its options only at its start, so a change must roll the pods. */ -}}
-{{- $_ := set $annotations "checksum/options" (toJson . | sha256sum) -}}
-{{- end -}}
+{{- $files := include "meshmq.nodeFiles" . | fromJson -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -32,12 +12,18 @@ spec:
   # No node is ready before all of them have bootstrapped the cluster, so they have to start together. Updates still go
   # one by one.
   podManagementPolicy: Parallel
+  # Without this line Kubernetes adds `partition: 0`, and replaces every old pod that is deleted during an update with a
+  # new one, even while the first new pod fails to start.
+  updateStrategy: { type: RollingUpdate }
+  # A new pod has a new address, and the cluster's DNS may give the old one for 30 seconds. Two pods that were replaced
+  # within that time cannot find each other, so they have no quorum when the third one stops.
+  minReadySeconds: 30
   selector:
     matchLabels: { app: {{ $name }} }
   template:
     metadata:
       labels: {{ include "meshmq.labels" (list . $name) }}
-      {{- with $annotations }}
+      {{- with merge $files.annotations (.Values.podAnnotations | default dict) }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
@@ -62,92 +48,21 @@ spec:
         - name: meshmq
           {{- include "meshmq.image" . | nindent 10 }}
           args:
-            - start
-            - --id=$(POD_NAME)
-            - --listen=0.0.0.0:7101
-            - --data=/data
-            {{- if .Values.nodeOptions }}
-            - --config=/options/node.json
-            {{- end }}
-            - --cluster=$(MEMBERS)
-            # A new pod joins by itself if the others have a cluster already.
-            - --voter
-            {{- range $ports }}
-            - --{{ .name }}=0.0.0.0:{{ .port }}
-            {{- end }}
-            {{- if .Values.protocols.kafka.enabled }}
-            # All nodes advertise the same address, so Kafka's clients see one broker.
-            - --kafka-advertise={{ .Values.protocols.kafka.advertise | default (printf "%s.$(POD_NAMESPACE).svc:9092" $name) }}
-            {{- end }}
-            {{- with .Values.protocols.kafkaExternal }}
-            {{- if .enabled }}
-            {{- if not $.Values.protocols.kafka.enabled }}
-            {{- fail "protocols.kafkaExternal needs protocols.kafka" }}
-            {{- end }}
-            - --kafka-external-advertise={{ required "protocols.kafkaExternal.advertise must be the host:port that external clients use" .advertise }}
-            {{- end }}
-            {{- end }}
-            {{- if .Values.protocols.redisSentinel.enabled }}
-            {{- if not .Values.protocols.redis.enabled }}
-            {{- fail "protocols.redisSentinel needs protocols.redis" }}
-            {{- end }}
-            - --redis-advertise=$(POD_NAME).{{ $name }}-members.$(POD_NAMESPACE).svc:6379
-            - --redis-sentinel-advertise=$(POD_NAME).{{ $name }}-members.$(POD_NAMESPACE).svc:26379
-            - {{ join "," .Values.protocols.redisSentinel.masters | printf "--redis-sentinel-masters=%s" | quote }}
-            {{- end }}
-            {{- if .Values.tls.secretName }}
-            - --tls-cert=/tls/tls.crt
-            - --tls-key=/tls/tls.key
-            {{- if .Values.tls.hasCa }}
-            - --tls-ca=/tls/ca.crt
-            {{- end }}
-            {{- end }}
-            - --json
-            {{- range .Values.extraArgs }}
-            - {{ quote . }}
-            {{- end }}
+            {{- include "meshmq.nodeArgs" . | nindent 12 }}
           env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef: { fieldPath: metadata.name }
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef: { fieldPath: metadata.namespace }
-            - name: MEMBERS
-              valueFrom:
-                configMapKeyRef: { name: {{ $name }}-members, key: cluster }
-            # The heap follows from the memory limit below, less the room for buffers and Lua. Change both together.
-            - name: NODE_OPTIONS
-              value: --max-old-space-size={{ include "meshmq.oldSpaceMib" . }}
-            - name: MESHMQ_SECRET
-              valueFrom:
-                secretKeyRef: { name: {{ $secret }}, key: secret }
-            - name: MESHMQ_SECOND_SECRET
-              valueFrom:
-                secretKeyRef: { name: {{ $secret }}, key: second-secret, optional: true }
-            - name: MESHMQ_TOKENS
-              valueFrom:
-                secretKeyRef: { name: {{ $secret }}, key: tokens }
-            - name: MESHMQ_ACCESS_KEY_SECRET
-              valueFrom:
-                secretKeyRef: { name: {{ $secret }}, key: access-key-secret, optional: true }
-            {{- range .Values.extraEnv }}
-            {{- if eq .name "NODE_OPTIONS" }}
-            {{- fail "extraEnv must not set NODE_OPTIONS, which sizes the heap: set resources.limits.memory instead" }}
-            {{- end }}
-            {{- $_ := unset $cliEnv .name }}
-            - {{ toJson . }}
-            {{- end }}
-            {{- range $variable, $value := $cliEnv }}
-            - { name: {{ $variable }}, value: {{ quote $value }} }
-            {{- end }}
+            {{- include "meshmq.nodeEnv" . | nindent 12 }}
           ports:
             - name: meshmq
               containerPort: 7101
-            {{- range $ports }}
+            {{- range include "meshmq.adapterPorts" . | fromJsonArray }}
             - name: {{ .name }}
               containerPort: {{ .port }}
             {{- end }}
+          # A Service still sends new connections to a pod for a moment after its deletion. The grace period leaves the
+          # node 30 seconds after this.
+          lifecycle:
+            preStop:
+              sleep: { seconds: 5 }
           # A node reads its data before it listens.
           startupProbe:
             httpGet: { path: /livez, port: meshmq, scheme: {{ $scheme }} }
@@ -171,10 +86,10 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
-            {{- range $mounts }}
+            {{- range $files.mounts }}
             - {{ toJson . }}
             {{- end }}
-      {{- with $volumes }}
+      {{- with $files.volumes }}
       volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
   volumeClaimTemplates:

@@ -1,0 +1,58 @@
+{{- /*
+Two Jobs that must pass before Helm changes any object. `helm rollback` and `helm upgrade --no-hooks` skip them.
+Argo CD would also run them before the installation, but it never renders an upgrade.
+*/ -}}
+{{- if .Release.IsUpgrade -}}
+{{- /* A service account that this upgrade creates does not exist yet, and the checks need none. */ -}}
+{{- $root := dict "Release" .Release "Values" .Values -}}
+{{- if (.Values.serviceAccount | default dict).create -}}
+{{- $_ := set $root "Values" (omit .Values "serviceAccount") -}}
+{{- end -}}
+{{- $resources := dict "limits" (dict "memory" "512Mi") "requests" (dict "cpu" "100m") -}}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" -}}
+{{- $name := printf "%s-options" .Release.Name -}}
+{{- $files := include "meshmq.nodeFiles" . | fromJson -}}
+# Options that no node accepts must not get into the StatefulSet: while the update is halted, a pod that is deleted may
+# come back with them.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  labels: {{ include "meshmq.labels" (list . $name) }}
+  annotations: {{ toJson $hook }}
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels: {{ include "meshmq.labels" (list . $name) }}
+      annotations: {{ toJson $files.annotations }}
+    spec:
+      restartPolicy: Never
+      {{- include "meshmq.podFields" $root | nindent 6 }}
+      containers:
+        - name: meshmq
+          {{- include "meshmq.image" . | nindent 10 }}
+          args:
+            {{- include "meshmq.nodeArgs" . | replace "$(POD_NAME)" (printf "%s-0" .Release.Name) | replace "$(MEMBERS)" (include "meshmq.members" .) | nindent 12 }}
+            - --dry-run
+          env:
+            {{- include "meshmq.nodeEnv" . | nindent 12 }}
+          resources: {{ toJson $resources }}
+          volumeMounts: {{ toJson $files.mounts }}
+      volumes: {{ toJson $files.volumes }}
+---
+{{- $name = printf "%s-quorum" .Release.Name }}
+# Kubernetes replaces the last pod whatever the state of the others, and whatever the disruption budget says. So one
+# voter must be able to fail. With fewer than three, none can, and the command only requires that all of them run.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  labels: {{ include "meshmq.labels" (list . $name) }}
+  annotations: {{ toJson $hook }}
+spec:
+  # The retries cover an election, and the 30 seconds in which DNS may have the old address of a restarted pod.
+  backoffLimit: 2
+  template:
+    {{- include "meshmq.commandPod" (dict "root" $root "name" $name "args" (list "check" "quorum") "resources" $resources) | nindent 4 }}
+{{- end }}
