@@ -50,6 +50,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
       get otherVoters() {
         return Math.floor((replica.membership?.voters.length ?? 0) / 2)
       },
+      now: () => replica.wallNow(),
       catchUp: () =>
         replica.barrier().then(
           () => {},
@@ -65,6 +66,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
     may: (session, permission, subject) => gateway.session(session)?.may(permission, subject) === true,
     principalOf: (session) => gateway.session(session)?.principal,
     loginOf: (session) => gateway.session(session)?.user,
+    loginRemainingMs: (untilMs) => access.remainingMs(untilMs),
     renewLogin: async (id, secret) => {
       const session = gateway.session(id)
       if (session === undefined) throw new MeshError('SessionLost', 'the session has ended')

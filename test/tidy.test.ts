@@ -22,7 +22,7 @@ import {
   linkTargets,
   tableRows,
 } from './tidy/documents.ts'
-import { checkPurity } from './tidy/purity.ts'
+import { checkAdapterClocks, checkPurity } from './tidy/purity.ts'
 import {
   checkAwaitedProperties,
   checkDeadExports,
@@ -115,6 +115,12 @@ describe('the imports', () => {
 describe('every folder of the product', () => {
   it('has about twenty files at most', () => {
     expect(checkFolderSizes(sources)).toEqual([])
+  })
+})
+
+describe('the adapters', () => {
+  it('take the time from the cluster', () => {
+    expect(checkAdapterClocks(sources)).toEqual([])
   })
 })
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { checkArrows, checkCycles, checkFolderSizes, FOLDER_FILES_MAX } from './arrows.ts'
 import { checkAnchors, checkLimits, checkLogMessages, checkPaths, checkQuotes, checkTable } from './documents.ts'
-import { checkPurity } from './purity.ts'
+import { checkAdapterClocks, checkPurity } from './purity.ts'
 import {
   checkAwaitedProperties,
   checkDeadExports,
@@ -275,4 +275,14 @@ describe('the checks of documents', () => {
     expect(checkLogMessages('See `… disk is full` and `peer is slow`.', sources)).toEqual([])
     expect(checkLogMessages('See `disk` and `slow`.', sources)).toEqual(['the disk is full', 'the peer is slow'])
   })
+})
+
+it.each([
+  ['Date.now()', 1],
+  ['new Date()', 1],
+  ['Temporal.Now.instant()', 1],
+  ['performance.timeOrigin', 1],
+  ['new Date(Date.parse(text))', 0],
+])("an adapter with %s reads the node's wall clock %i times", (code, count) => {
+  expect(checkAdapterClocks(sourcesOf({ 'node/adapters/redis/x.ts': `export const x = ${code}` }))).toHaveLength(count)
 })

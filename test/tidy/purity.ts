@@ -30,6 +30,29 @@ export function checkPurity(sources: Sources): string[] {
   return [...sources.values()].filter(({ path }) => isPure(path)).flatMap(impurities)
 }
 
+/** A node's own wall clock may be wrong, and an adapter that turned a time into a TTL by it would delete early. */
+export function checkAdapterClocks(sources: Sources): string[] {
+  const problems: string[] = []
+  for (const source of sources.values()) {
+    if (!isIn(source.path, 'node/adapters')) continue
+    const visit = (node: ts.Node): void => {
+      if (ts.isIdentifier(node) && readsWallClock(node))
+        problems.push(`${where(source, node)} reads the node's wall clock: use host.cluster.now()`)
+      ts.forEachChild(node, visit)
+    }
+    visit(source.tree)
+  }
+  return problems
+}
+
+function readsWallClock(node: ts.Identifier): boolean {
+  const { parent, text } = node
+  if (text === 'timeOrigin') return true
+  const member = ts.isPropertyAccessExpression(parent) ? parent.name.text : undefined
+  if (text === 'Temporal') return member === 'Now'
+  return text === 'Date' && isFree(node) && !isDateWithoutClock(parent) && member !== 'parse' && member !== 'UTC'
+}
+
 function impurities(source: Source): string[] {
   const problems: string[] = []
   const add = (node: ts.Node, what: string) => problems.push(`${where(source, node)} must be pure but has ${what}`)

@@ -19,7 +19,7 @@ const SCRAM_HASHES = new Map<string, ScramHash>([
 /** A client is not asked to renew its token sooner than this, in milliseconds, unless the connection ends before. */
 const LIFETIME_MS_MIN = 1_000
 
-type Host = Pick<AdapterHost, 'config' | 'loginOf' | 'renewLogin' | 'scramVerifiers'>
+type Host = Pick<AdapterHost, 'config' | 'loginOf' | 'loginRemainingMs' | 'renewLogin' | 'scramVerifiers'>
 
 export class ConnectionLogin {
   /** The connection's SDK client. Undefined until the login has succeeded. */
@@ -102,8 +102,8 @@ export class ConnectionLogin {
   #lifetimeMs(): number {
     const user = this.client && this.#host.loginOf(RawClient.of(this.client).session)
     if (!isRenewable(user)) return 0
-    const validMs = user.identity.expiresAtMs - Date.now()
-    return Math.max(1, Math.floor(validMs >= LIFETIME_MS_MIN ? validMs : user.deadlineMs - Date.now()))
+    const validMs = this.#host.loginRemainingMs(user.identity.expiresAtMs)
+    return Math.max(1, Math.floor(validMs >= LIFETIME_MS_MIN ? validMs : this.#host.loginRemainingMs(user.deadlineMs)))
   }
 
   /** Takes the client's first or final SCRAM message, and returns the server's reply to it. */

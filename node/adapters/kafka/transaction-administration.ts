@@ -26,7 +26,7 @@ export const listTransactions: Handler<'ListTransactions'> = (request, context) 
     const [states, producers] = [new Set(request.stateFilters), new Set(request.producerIdFilters)]
     const regex = request.transactionalIdPattern ? wholeNameRegex(request.transactionalIdPattern) : undefined
     await context.catchUp()
-    const [isOwn, nowMs] = [context.brokers.ownSubjects(), Date.now()]
+    const [isOwn, nowMs] = [context.brokers.ownSubjects(), context.host.cluster.now()]
     const found = await context.view.transactions(
       ({ name, state, producer, startedMs = nowMs }) =>
         (states.size === 0 || states.has(stateNames[state])) &&

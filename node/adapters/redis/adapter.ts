@@ -52,7 +52,7 @@ export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler 
     queueMemory: new MemoryBudget(NODE_REQUEST_BYTES_MAX),
     heldBudget: heldBudgetOf(host.config),
     replyLoads: new ReplyLoads(host.sendBudget),
-    startedMs: Date.now(),
+    startedMs: systemClock.now(),
     stopping: stop.signal,
     statistics: new Statistics(),
     keyEvents: new KeyEvents(host.redis),

@@ -36,6 +36,7 @@ export interface Services {
   /** The memory budget for what connections hold between their requests (held-memory.ts). */
   readonly heldBudget: MemoryBudget
   readonly replyLoads: ReplyLoads
+  /** When the adapter started, by the monotonic clock. */
   readonly startedMs: number
   /** Is aborted when the node begins to stop. */
   readonly stopping: AbortSignal

@@ -72,6 +72,8 @@ export interface Cluster {
   readonly leader: string | undefined
   /** The number of voters that form a majority together with the leader, as far as the node knows. */
   readonly otherVoters: number
+  /** The cluster's wall clock in Unix milliseconds, which may go back. Adapters use no other, since a node's may be wrong. */
+  now(): number
   /**
    * Resolves when the replica has applied all that was confirmed before the call (ReadIndex). Rejects with MeshError
    * NoQuorum.
@@ -127,6 +129,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly principalOf: (session: number) => string | undefined
   /** The current login of a session, with its identity and deadline. Undefined once it is no longer attached here. */
   readonly loginOf: (session: number) => User | undefined
+  /** The time until a login's expiry or deadline, by the clock that ends the login. */
+  readonly loginRemainingMs: (untilMs: number) => number
   /**
    * Renews the login of a session in place, with a password or a token of the same user, and resolves with the new
    * login. After a rejection the session keeps its old login. The codes are `Unauthorized` for a bad secret, `Forbidden`

@@ -54,7 +54,7 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
   }
   const verify = (body: Uint8Array) => {
     try {
-      translated(() => verifySignature({ method, url, rawHeaders, body }, signature, key.secret, Date.now()))
+      translated(() => verifySignature({ method, url, rawHeaders, body }, signature, key.secret, host.cluster.now()))
     } catch (error) {
       host.rejectLogin(key.user, socket.remoteAddress)
       throw error

@@ -213,7 +213,7 @@ export class Consumers {
   ): Promise<Method> {
     const { host } = this.#context
     const what = named(host, 'queue', queue)
-    const given = readStreamConsumer(what, table, Date.now())
+    const given = readStreamConsumer(what, table, this.#services.cluster.now())
     const ackTimeoutMs = ackTimeoutOf(stream, table)
     if (this.#prefetch === 0) throw new AmqpError(406, `consumer prefetch count is not set for stream ${what}`)
     if (noAck) throw notForStreams(host, 'automatic acknowledgement', queue)

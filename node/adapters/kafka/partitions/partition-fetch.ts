@@ -142,8 +142,8 @@ export class PartitionFetch {
     }
     if (this.isFull || this.#sentEnd >= this.offset) return
     // The partition ends with offsets that have no record. Send a batch that moves the consumer's position past them.
-    if (offsets.endsWithDeletion) batches.addEmpty(this.offset - 1, Date.now())
-    else batches.addMarker(this.offset - 1, Date.now())
+    if (offsets.endsWithDeletion) batches.addEmpty(this.offset - 1, context.host.cluster.now())
+    else batches.addMarker(this.offset - 1, context.host.cluster.now())
     this.#sentEnd = this.offset
   }
 }

@@ -168,11 +168,12 @@ async function send(
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE
   const key = `${partition} ${stream.name}`
-  const convert = () => frameOf(batch, stream, partition, hasAppendTime, configs)
+  const allowed = allowedTimestamps(configs, context.host.cluster.now())
+  const convert = () => frameOf(batch, stream, partition, hasAppendTime, allowed)
   const isStorable = !hasAppendTime && shouldStore(batch, configs, batches.hasStored(key))
   const stored =
     isStorable && context.view.partition(stream.name, partition)?.acceptsStoredBatches
-      ? storedFrameOf(batch, stream, partition, configs)
+      ? storedFrameOf(batch, stream, partition, allowed)
       : undefined
   const frame = stored?.frame ?? convert()
   progress.items += batch.count + batch.headers - ITEMS_PER_SLICE
@@ -204,9 +205,13 @@ function shouldStore({ codec, count }: BatchReader, configs: Configs, followsSto
 }
 
 /** Returns undefined if the batch must be converted to single messages. */
-function storedFrameOf(batch: BatchReader, { name, isCompacted }: StreamMetadata, partition: number, configs: Configs) {
+function storedFrameOf(
+  batch: BatchReader,
+  { name, isCompacted }: StreamMetadata,
+  partition: number,
+  { fromMs, toMs }: AllowedTimestamps,
+) {
   const storable = batch.toStored(isCompacted)
-  const { fromMs, toMs } = allowedTimestamps(configs)
   if (storable === undefined || storable.earliestMs < fromMs || storable.latestMs > toMs) return undefined
   const { bytes, decodedBytes, latestMs } = storable
   const stored = { count: batch.count, decodedBytes }
@@ -225,7 +230,7 @@ function frameOf(
   { name, isCompacted, isStore }: StreamMetadata,
   partition: number,
   hasAppendTime: boolean,
-  configs: Configs,
+  allowed: AllowedTimestamps,
 ): PublishFrameBuilder {
   try {
     const records = batch.records(hasAppendTime)
@@ -233,7 +238,7 @@ function frameOf(
     if (needsKeys && records.some(({ key }) => key === null)) {
       throw new KafkaError(Code.invalidRecord, 'a compacted topic takes no record without a key')
     }
-    const timestampMs = hasAppendTime ? undefined : latestTimestampOf(records, configs)
+    const timestampMs = hasAppendTime ? undefined : latestTimestampOf(records, allowed)
     const frame = new PublishFrameBuilder({ partition, timestampMs, producer: batch.producer })
     const out = new ByteWriter(records.reduce((sum, { value }) => sum + MESSAGE_BYTES + (value?.length ?? 0), 0))
     for (const record of records) {
@@ -251,8 +256,7 @@ function frameOf(
 }
 
 /** Throws KafkaError if a timestamp is outside the range that the topic allows. */
-function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs): number {
-  const { nowMs, fromMs, toMs } = allowedTimestamps(configs)
+function latestTimestampOf(records: readonly ProducedRecord[], { nowMs, fromMs, toMs }: AllowedTimestamps): number {
   let latestMs = 0
   for (const { timestampMs } of records) {
     if (!isTimestamp(timestampMs) || (timestampMs !== -1 && (timestampMs < fromMs || timestampMs > toMs))) {
@@ -267,12 +271,13 @@ function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs)
   return latestMs
 }
 
-function allowedTimestamps(configs: Configs): {
+interface AllowedTimestamps {
   readonly nowMs: number
   readonly fromMs: number
   readonly toMs: number
-} {
-  const nowMs = Date.now()
+}
+
+function allowedTimestamps(configs: Configs, nowMs: number): AllowedTimestamps {
   const fromMs = nowMs - Number(configOf(configs, 'message.timestamp.before.max.ms'))
   const toMs = nowMs + Number(configOf(configs, 'message.timestamp.after.max.ms'))
   return { nowMs, fromMs, toMs }

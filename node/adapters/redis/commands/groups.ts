@@ -136,7 +136,7 @@ function consumerOf(plan: Plan, args: Args) {
 }
 
 function xclaim(plan: Plan, args: Args): Answer {
-  const { ids, after, ...options } = xclaimOptions(args, Date.now())
+  const { ids, after, ...options } = xclaimOptions(args, plan.connection.services.host.cluster.now())
   const position = after !== undefined && { after: idText(after) }
   const result = plan.add({ type: 'claim', ...consumerOf(plan, args), ids: ids.map(idText), ...options, ...position })
   return () => entriesOf(plan, succeeded(result(), missing(args[1], args[2])).ranges, !options.delivers)

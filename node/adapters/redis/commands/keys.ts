@@ -40,7 +40,8 @@ function expire(unitMs: number, isTime = false): PlannedCommand {
     ...writing,
     plan(plan, args) {
       const when = expiryConditions(args).map((each) => conditions[each])
-      const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2]) - (isTime ? Date.now() : 0)), args[0]!)
+      const fromMs = isTime ? plan.connection.services.host.cluster.now() : 0
+      const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2]) - fromMs), args[0]!)
       const result = plan.add({ type: 'expire', name: plan.name(args[1]), ttlMs, when })
       return () => succeeded(result(), { wrongKind: cannotExpire }).count
     },
@@ -48,9 +49,9 @@ function expire(unitMs: number, isTime = false): PlannedCommand {
 }
 
 function ttl(unitMs: number, isTime = false): PlannedCommand {
-  return describing((key) => {
+  return describing((key, reads) => {
     if (!exists(key)) return -2
-    return Number.isFinite(key.ttlMs) ? Math.round((key.ttlMs! + (isTime ? Date.now() : 0)) / unitMs) : -1
+    return Number.isFinite(key.ttlMs) ? Math.round((key.ttlMs! + (isTime ? reads.nowMs : 0)) / unitMs) : -1
   })
 }
 

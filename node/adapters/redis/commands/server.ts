@@ -31,8 +31,8 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
     arch_bits: arch().endsWith('64') || arch() === 's390x' ? 64 : 32,
     process_id: process.pid,
     tcp_port: details.socket.localPort ?? 0,
-    uptime_in_seconds: Math.floor((Date.now() - startedMs) / 1000),
-    uptime_in_days: Math.floor((Date.now() - startedMs) / 86_400_000),
+    uptime_in_seconds: Math.floor((systemClock.now() - startedMs) / 1000),
+    uptime_in_days: Math.floor((systemClock.now() - startedMs) / 86_400_000),
   }),
   Clients: ({ services }) => ({
     connected_clients: services.connections.size,
@@ -171,8 +171,8 @@ export const serverCommands: Commands = {
   WAIT: { arity: 3, run: ({ services }, args) => wait(services.host.cluster.otherVoters, args) },
   TIME: {
     arity: 1,
-    run() {
-      const nowMs = Date.now()
+    run({ services }) {
+      const nowMs = services.host.cluster.now()
       return [String(Math.floor(nowMs / 1000)), String(1000 * (nowMs % 1000))]
     },
   },

@@ -71,7 +71,7 @@ function fullStream(plan: Plan, args: Args): Answer {
     const info = succeeded(result())
     const { entries } = await read()
     const [last] = (await readLast()).entries
-    const groups = replies.fullGroups(groupsIn(info), Date.now())
+    const groups = replies.fullGroups(groupsIn(info), plan.connection.services.host.cluster.now())
     return mapOf({ ...generalFields(info, entries[0]?.id, last?.id), entries: entries.map(replyOfEntry), groups })
   }
 }

@@ -36,7 +36,8 @@ function put(plan: Plan, name: string, value: Uint8Array, ttlMs: Ttl): () => voi
 }
 
 function set(plan: Plan, args: Args): Answer | Promise<Answer> {
-  const nowMs = Date.now()
+  // A SET without options needs no clock.
+  const nowMs = args.length > 3 ? plan.connection.services.host.cluster.now() : 0
   const { when, returnsOld, expiryMs } = setOptions(args, nowMs)
   const ttlMs =
     expiryMs === 'kept'

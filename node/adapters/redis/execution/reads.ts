@@ -90,6 +90,11 @@ export class Reads {
     this.view = host.viewOf(session)
   }
 
+  /** The cluster's wall clock. */
+  get nowMs(): number {
+    return this.#host.cluster.now()
+  }
+
   /** Drops what was loaded for an attempt that has applied nothing. */
   discardLoaded(): void {
     this.#load.end()

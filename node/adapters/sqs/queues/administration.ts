@@ -34,8 +34,8 @@ const PURGES_MAX = 200
 
 export const attributeMap = map(text, { flattened: 'Attribute' })
 
-function nowInSeconds(): string {
-  return `${Math.floor(Date.now() / 1000)}`
+function nowInSeconds({ host }: Call): string {
+  return `${Math.floor(host.cluster.now() / 1000)}`
 }
 
 export const createQueue = operation({
@@ -75,7 +75,9 @@ async function create(
   parsed: ReadonlyMap<string, string>,
   tags: ReadonlyMap<string, string>,
 ) {
-  const stored: Stored = new Map(['CreatedTimestamp', 'LastModifiedTimestamp'].map((each) => [each, nowInSeconds()]))
+  const stored: Stored = new Map(
+    ['CreatedTimestamp', 'LastModifiedTimestamp'].map((each) => [each, nowInSeconds(call)]),
+  )
   addTags(stored, tags)
   const settings = {
     ttlMs: DEFAULT_RETENTION_MS,
@@ -140,7 +142,7 @@ export const setQueueAttributes = operation({
     updateQueue(call, nameInUrl(call, QueueUrl), (stored, queue) => {
       const parsed = parseAttributes(call, queue.name, required('Attributes', Attributes))
       checkDelayChange(call, queue, parsed)
-      stored.set('LastModifiedTimestamp', nowInSeconds())
+      stored.set('LastModifiedTimestamp', nowInSeconds(call))
       return writeAttributes(call, queue.name, parsed, stored)
     }),
 })

@@ -121,7 +121,7 @@ export const startMoveTask = operation({
     const redrive = result.redrive as number
     await updateTasks(call, queue, (tasks) => [
       ...tasks,
-      { redrive, startedMs: Date.now(), total, failure, destination: to },
+      { redrive, startedMs: call.host.cluster.now(), total, failure, destination: to },
     ])
     return { TaskHandle: taskHandleOf(call, queue, redrive) }
   },

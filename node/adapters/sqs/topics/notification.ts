@@ -159,7 +159,7 @@ export async function envelopeOf(call: Call, topic: Topic, notification: Notific
     TopicArn: topicArn(call, topic.name),
     Subject: notification.subject,
     Message: notification.body,
-    Timestamp: new Date().toISOString(),
+    Timestamp: new Date(call.host.cluster.now()).toISOString(),
   }
   const isSigned = !isFifo(topic.name) && call.host.options.signEnvelopes !== false
   const version = topic.protocol.values.SignatureVersion === '2' ? '2' : '1'
