@@ -15,6 +15,7 @@ import {
   type Goodbye,
   type Hello,
   heartbeatFrame,
+  versionInHeartbeat,
   type Welcome,
 } from '../../wire/frames/session.ts'
 import { TIMER_MS_MAX } from '../../wire/limits.ts'
@@ -68,7 +69,7 @@ export interface ConnectionCallbacks {
   /** Called with the node's welcome. If it throws MeshError Protocol, the socket is dropped. */
   attached(welcome: Welcome): void
   /** Called with the cluster's time from each welcome and heartbeat. */
-  clockRead(clockMs: number): void
+  clockRead(clockMs: number, machineVersion?: number): void
   /**
    * A frame has arrived on an attached socket. `isPreviousNode` is true for the socket that the client has moved away
    * from. An error thrown here ends the socket, not the client.
@@ -289,7 +290,7 @@ export class Connection {
     try {
       switch (frame[0]) {
         case FrameKind.heartbeat:
-          return this.#callbacks.clockRead(clockInHeartbeat(frame))
+          return this.#callbacks.clockRead(clockInHeartbeat(frame), versionInHeartbeat(frame))
         case FrameKind.fault:
           return this.#fault(decodeSessionFrame(frame) as Fault)
         case FrameKind.welcome: {

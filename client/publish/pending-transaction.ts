@@ -1,8 +1,12 @@
 /** A transaction that waits for its outcome. Its messages and acks are sent in one frame, and applied atomically. */
 import { MeshError } from '../../wire/errors.ts'
+import { FrameKind } from '../../wire/frame.ts'
+import { isStoreWrite } from '../../wire/frames/deletions.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import { headerBytesOf } from '../../wire/frames/publish-header.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
+import { columnBytes, DEADLINE_BIT } from '../../wire/message/attributes.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
 import { exemptFromFailure } from '../message/settlement.ts'
 import { ackOf, type Packed, PendingCall, type Result } from './pending-items.ts'
@@ -28,6 +32,8 @@ export interface TransactionContent {
   /** The number of messages that the transaction publishes. If it is 0, the frame has one empty placeholder message. */
   readonly messages: number
   readonly keys: readonly string[]
+  /** The index of the first write to a store, which carries the transaction's deadline. */
+  readonly firstStoreWrite?: number
   /** True for a flow, which is sent like a transaction. Its result has `duplicate` if its root job was deduplicated. */
   readonly isFlow?: boolean
   /**
@@ -36,6 +42,9 @@ export interface TransactionContent {
    */
   readonly decided: (rejection: MeshError | undefined) => void
 }
+
+/** A frame with a deadline has the longer header. */
+const DEADLINE_HEADER_BYTES = headerBytesOf(FrameKind.publish, DEADLINE_BIT) - headerBytesOf(FrameKind.publish, 0)
 
 /** Throws MeshError PayloadTooLarge if one frame cannot hold the transaction. */
 export function contentOf(
@@ -47,8 +56,10 @@ export function contentOf(
   for (const { destination, bytes, attributes } of messages) builder.add(destination, bytes, attributes)
   if (messages.length === 0) builder.add('', new Uint8Array(0))
   const { frameBytesMax, frameMessagesMax, frameTopicsMax } = limits
-  if (builder.length > frameBytesMax) {
-    const problem = `the transaction has ${builder.length} bytes, above the limit of ${frameBytesMax}`
+  const firstStoreWrite = messages.findIndex(({ destination, attributes }) => isStoreWrite(destination, attributes))
+  const length = builder.length + (firstStoreWrite < 0 ? 0 : DEADLINE_HEADER_BYTES + columnBytes(builder.count))
+  if (length > frameBytesMax) {
+    const problem = `the transaction has ${length} bytes, above the limit of ${frameBytesMax}`
     throw new MeshError('PayloadTooLarge', problem)
   }
   if (messages.length > frameMessagesMax || new Set(messages.map((each) => each.destination)).size > frameTopicsMax) {
@@ -56,13 +67,14 @@ export function contentOf(
     throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
   }
   const keys = messages.flatMap(({ attributes }) => orderKeysOf(attributes))
-  return { builder, messages: messages.length, keys, decided }
+  return { builder, messages: messages.length, keys, decided, ...(firstStoreWrite >= 0 && { firstStoreWrite }) }
 }
 
 export class PendingTransaction extends PendingCall<TransactionResult> implements Outgoing {
   /** Holds the transaction's messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   readonly parts: readonly Outgoing[]
+  readonly firstStoreWrite: number | undefined
   readonly #identity: SessionIdentity
   readonly #messages: number
   readonly #onDecided: TransactionContent['decided']
@@ -80,6 +92,7 @@ export class PendingTransaction extends PendingCall<TransactionResult> implement
     this.#messages = content.messages
     this.#onDecided = content.decided
     this.builder = content.builder
+    this.firstStoreWrite = content.firstStoreWrite
     this.#isFlow = content.isFlow === true
     this.#missingIds = content.builder.count
     this.#ids = new Array(content.builder.count).fill(undefined)

@@ -1,8 +1,8 @@
 /**
  * Assigns sequences to publishes and control commands in the order of the calls, and keeps each frame until all its
  * outcomes are known. A sent item keeps its sequence, by which the cluster deduplicates it. It is resent unchanged on
- * each new attachment until it has an outcome, even after its call has timed out (TRAPS.md, no. 48). A deletion carries
- * its deadline, so the cluster refuses it then (wire/frames/deletions.ts).
+ * each new attachment until it has an outcome, even after its call has timed out (TRAPS.md, no. 48). A deletion
+ * (wire/frames/deletions.ts) and a write to a store carry their deadline, so the cluster refuses them then.
  *
  * Invariants:
  * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
@@ -18,14 +18,17 @@
 import { releaseBuffer, takeBuffer } from '../../wire/collections/buffer-pool.ts'
 import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { restampLogFrame } from '../../wire/frame.ts'
+import { restampLogFrame, viewOf } from '../../wire/frame.ts'
 import { type ControlCommand, encodeControlFrame } from '../../wire/frames/control.ts'
-import { needsDeadline } from '../../wire/frames/deletions.ts'
-import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import { isStoreWrite, needsDeadline } from '../../wire/frames/deletions.ts'
+import { PublishFrame, PublishFrameBuilder } from '../../wire/frames/publish.ts'
+import { publishHeader } from '../../wire/frames/publish-header.ts'
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
 import { limits, outcomeFlow } from '../../wire/limits.ts'
-import type { MessageAttributes } from '../../wire/message/attributes.ts'
+import { featureVersions } from '../../wire/machine-version.ts'
+import { DEADLINE_BIT, type MessageAttributes } from '../../wire/message/attributes.ts'
 import { meshErrorOf, unencodable } from '../base/errors.ts'
+import type { FeatureGate } from '../connection/feature-gate.ts'
 import type { Pacer } from '../connection/pacer.ts'
 import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
@@ -57,6 +60,8 @@ export interface Outgoing {
   builder?: PublishFrameBuilder | undefined
   /** Set only for a transaction or an adapter's batch, which use several sequence numbers: one item per number. */
   readonly parts?: readonly Outgoing[]
+  /** The index of a transaction's first write to a store. */
+  readonly firstStoreWrite?: number | undefined
   /** The bytes that the item counts against the client's buffer. */
   readonly bufferUsage: number
   readonly deadlineMs: number
@@ -99,6 +104,7 @@ function isAdmitted({ topic, message, builder, parts }: Outgoing, pacer: Pacer):
 
 export class Sequencer {
   readonly #identity: SessionIdentity
+  readonly #machineVersion: Pick<FeatureGate, 'isInForce'>
   readonly #inFlightMax: number
   readonly #expire: (item: Outgoing) => void
   readonly #unsent = new Deque<Outgoing>()
@@ -142,9 +148,15 @@ export class Sequencer {
   #onProgress: (() => void)[] = []
 
   /** `expire` must fail and withdraw an unsent item. */
-  constructor(identity: SessionIdentity, inFlightMax: number, expire: (item: Outgoing) => void) {
+  constructor(
+    identity: SessionIdentity,
+    machineVersion: Pick<FeatureGate, 'isInForce'>,
+    inFlightMax: number,
+    expire: (item: Outgoing) => void,
+  ) {
     this.#expire = expire
     this.#identity = identity
+    this.#machineVersion = machineVersion
     this.#inFlightMax = inFlightMax
   }
 
@@ -374,15 +386,31 @@ export class Sequencer {
     send(this.#repeatOf(frame))
   }
 
-  /** The deadline of a deletion is renewed, since its call may have been aborted meanwhile. */
+  /** Deadlines are renewed, since a call may have been aborted meanwhile, or the cluster's clock may have been set. */
   #repeatOf({ bytes, isControl, first, items }: SentFrame): Uint8Array {
     if (isControl && needsDeadline(items[0]!.command!)) return this.#encodeCommand(items[0]!, first)
-    return restampLogFrame(bytes, this.#identity.epoch, this.reportSeen())
+    const repeat = restampLogFrame(bytes, this.#identity.epoch, this.reportSeen())
+    const view = viewOf(repeat)
+    if (!isControl && (publishHeader.attributeBits(view, 0) & DEADLINE_BIT) !== 0) {
+      const frame = new PublishFrame(repeat, view, 0)
+      for (const [i, item] of items.entries()) frame.renewDeadline(i, this.#deadlineOf(item)!)
+    }
+    return repeat
   }
 
-  #encodeCommand({ command, deadlineMs, isOver }: Outgoing, sequence: number): Uint8Array {
-    if (!needsDeadline(command!)) return encodeControlFrame(this.#stamp(sequence), command!)
-    return encodeControlFrame(this.#stamp(sequence), command!, isOver ? 0 : this.#identity.clusterTime.at(deadlineMs))
+  #encodeCommand(item: Outgoing, sequence: number): Uint8Array {
+    const deadlineMs = needsDeadline(item.command!) ? this.#deadlineOf(item) : undefined
+    return encodeControlFrame(this.#stamp(sequence), item.command!, deadlineMs)
+  }
+
+  /** The call's deadline by the cluster's clock, which is unknown only before the first welcome. */
+  #deadlineOf({ deadlineMs, isOver }: Outgoing): number | undefined {
+    return isOver ? 0 : this.#identity.clusterTime.at(deadlineMs)
+  }
+
+  /** A write does not wait for the machine version that has deadlines, but goes without one. */
+  #addDeadline(builder: PublishFrameBuilder, i: number, item: Outgoing): void {
+    if (this.#machineVersion.isInForce(featureVersions.writeDeadlines)) builder.addDeadline(i, this.#deadlineOf(item)!)
   }
 
   /**
@@ -428,6 +456,7 @@ export class Sequencer {
         if (pacer !== undefined && items.length > 0 && (pacer.isTooLate(item.deadlineMs) || !isAdmitted(item, pacer)))
           break
         builder.add(item.topic, item.message!, item.attributes)
+        if (isStoreWrite(item.topic, item.attributes)) this.#addDeadline(builder, items.length, item)
         item.message = undefined
         items.push(item)
       }
@@ -442,6 +471,7 @@ export class Sequencer {
   #transactionFrame(item: Outgoing, builder: PublishFrameBuilder): SentFrame {
     this.#unsent.shift()
     item.builder = undefined
+    if (item.firstStoreWrite !== undefined) this.#addDeadline(builder, item.firstStoreWrite, item)
     const first = this.#lastSequence + 1
     const bytes = builder.finish(this.#stamp(first))
     return { first, items: item.parts!, bytes, isControl: false, isTransaction: true, completed: 0 }

@@ -4,6 +4,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { StatusFeed } from '../base/status.ts'
+import type { FeatureGate } from '../connection/feature-gate.ts'
 import type { Silence } from '../connection/heartbeat.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
 import type { Telemetry } from '../tracing/telemetry.ts'
@@ -20,6 +21,7 @@ export interface SessionContext {
   /** Identifies this client, so that `close` can detect a call from one of the client's own handlers. */
   readonly client: object
   readonly identity: SessionIdentity
+  readonly machineVersion: Pick<FeatureGate, 'isInForce'>
   readonly clock: Clock
   readonly logger: Logger
   readonly feed: StatusFeed

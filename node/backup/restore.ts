@@ -33,6 +33,8 @@ const BATCH_BYTES = 4 * 1024 * 1024
 const ID_CHARS = 21
 /** The first machine version whose membership may have addresses. A backup may be older. */
 const ADDRESSES_FROM_VERSION = 10
+/** The first machine version whose state has the cluster's clock, from which a backup's age is counted. */
+const DOWNTIME_FROM_VERSION = 10
 
 export type RestoreOptions = RestoreNodeOptions &
   Pick<StorageOptions, 'files' | 'openStore' | 'group' | 'clock' | 'wallNow'> & {
@@ -125,6 +127,8 @@ async function readBeginning(stream: BackupStream, { cluster, id, group, heap }:
   const { machine } = state
   const index = machine.appliedIndex
   const members = Object.entries(cluster).toSorted(([a], [b]) => (a < b ? -1 : 1))
+  // Release 0.8.0 derives another state from such a backup, since it leaves out the age. Their members must not mix.
+  if (machine.version < DOWNTIME_FROM_VERSION) hash.update('aged')
   const origin = hash.update(JSON.stringify(members)).digest()
   const derive = (what: string) =>
     createHash('sha256').update(origin).update(what).digest('base64url').slice(0, ID_CHARS)

@@ -314,6 +314,7 @@ export class Gateway implements ClientEffects {
       case 'bootRefused':
       case 'failsOften':
       case 'keyExpired':
+      case 'outageCounted':
       case 'consumerGroupChanged':
       case 'scheduleChanged':
       case 'seal':
@@ -601,8 +602,9 @@ export class Gateway implements ClientEffects {
   }
 
   sendHeartbeats(): void {
-    const clockMs = this.#options.replica.wallNow()
-    for (const session of this.#sessions.values()) session.heartbeat(clockMs)
+    const { replica } = this.#options
+    const clockMs = replica.wallNow()
+    for (const session of this.#sessions.values()) session.heartbeat(clockMs, replica.machine.version)
   }
 
   #heartbeat(): void {

@@ -383,6 +383,8 @@ export class Machine {
     // The new cluster's last backup is the one that it is restored from. So the alert fires if backups do not resume.
     if (state.rules.recordsBackups) state.lastBackupMs = clockMs
     if (state.rules.recordsRestores) state.restoredAtMs = 0
+    // Before machine version 10 no leader has reported the clocks. The last entry then tells the backup's age.
+    if (!Number.isFinite(state.downtime.clockOffsetMs) && clockMs > 0) state.downtime.clockOffsetMs = clockMs - timeMs
     state.downtime.isRestored = Number.isFinite(state.downtime.clockOffsetMs)
     for (const stream of state.streams.values()) stream.epoch = index
     if (state.rules.keepsTopicIds) for (const stream of state.streams.values()) stream.origin ||= clusterId

@@ -3,6 +3,8 @@
  * clock, and the state machine refuses it afterwards. Otherwise a purge that has timed out could begin later, and
  * delete newer messages.
  */
+import type { MessageAttributes } from '../message/attributes.ts'
+import { isForExchange } from '../model/destination.ts'
 import type { ControlCommand } from './control.ts'
 
 const deletions: ReadonlySet<string> = new Set<ControlCommand['type']>([
@@ -46,4 +48,9 @@ export function needsDeadline(command: ControlCommand): boolean {
 export function isDeletion(command: ControlCommand): boolean {
   // Nobody repeats the deletion of a subscription's private queue, so it must run however late it arrives.
   return deletions.has(command.type) && !(command.type === 'deleteQueue' && command.queue.startsWith('sub.'))
+}
+
+/** A write to a store replaces a value, so it has a deadline too. Of all appends, only these writes have no topic. */
+export function isStoreWrite(destination: string, attributes: MessageAttributes | undefined): boolean {
+  return attributes?.stream !== undefined && isForExchange(destination)
 }

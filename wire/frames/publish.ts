@@ -147,6 +147,11 @@ export class PublishFrameBuilder {
     this.#bytes += message.length
   }
 
+  /** Gives the added append `i` a deadline by the cluster's clock. No later message may have one yet. */
+  addDeadline(i: number, deadlineMs: number): void {
+    this.#attributes!.addDeadline(i, deadlineMs)
+  }
+
   /** Returns the messages' buffers to the buffer pool. Call it after `finish`, and only if nobody else holds them. */
   releaseMessages(): void {
     for (const message of this.#messages) releaseBuffer(message)
@@ -402,6 +407,11 @@ export class PublishFrame {
    */
   dropByteOrderMarks(): void {
     if (this.#attributes !== undefined) this.#attributes.dropsByteOrderMarks = true
+  }
+
+  /** Overwrites the deadline of message `i` in the frame's bytes, if it has one. Only for a client that resends. */
+  renewDeadline(i: number, deadlineMs: number): void {
+    this.#attributes?.renewDeadline(i, deadlineMs)
   }
 
   keyOf(i: number): string | undefined {

@@ -69,6 +69,8 @@ export interface MessageAttributes {
   readonly skipsBindings?: number | undefined
   /** A `DedupMode`: the `dedupId` stays in use as long as the message is in its queue. Since machine version 7. */
   readonly dedupMode?: number | undefined
+  /** With `stream`: the message is rejected if the cluster's clock has passed this time. Since machine version 11. */
+  readonly deadlineMs?: number | undefined
 }
 
 /** The values of the attribute `dedupMode`. If it is absent or 0, a `dedupId` is remembered for `dedupMs`. */
@@ -81,6 +83,8 @@ export function dedupOptionOf(mode: number): string {
 /** The attributes that usually differ from one message to the next. Consecutive messages usually share the others. */
 type OwnAttribute = 'key' | 'priority' | 'dedupId'
 export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
+
+const DEADLINE_MS_MAX = Number.MAX_SAFE_INTEGER - 1
 
 type AttributeName = keyof MessageAttributes
 
@@ -112,6 +116,7 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   linkSource: { max: limits.nameBytesMax, isText: true, machineVersion: 7 },
   skipsBindings: { max: 1, machineVersion: 7 },
   dedupMode: { max: DedupMode.debounce, machineVersion: 7 },
+  deadlineMs: { max: DEADLINE_MS_MAX, machineVersion: 11 },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -138,6 +143,16 @@ const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as
 export const ORDERING_BITS = (1 << indexes.key) | (1 << indexes.priority)
 
 export const DELAY_BIT = 1 << indexes.delayMs
+export const DEADLINE_BIT = 1 << indexes.deadlineMs
+
+/** The bytes of one more attribute in a frame with `count` messages. */
+export function columnBytes(count: number): number {
+  return VALUE_BYTES * count
+}
+
+function encodeDeadline(deadlineMs: number): number {
+  return Math.min(Math.max(0, deadlineMs), DEADLINE_MS_MAX) + 1
+}
 
 export class AttributeWriter {
   /**
@@ -173,6 +188,12 @@ export class AttributeWriter {
     if (linkSource !== undefined) this.#put(message, indexes.linkSource, this.#numberOf(linkSource))
     if (skipsBindings !== undefined) this.#put(message, indexes.skipsBindings, skipsBindings + 1)
     if (dedupMode !== undefined) this.#put(message, indexes.dedupMode, dedupMode + 1)
+    if (attributes.deadlineMs !== undefined) this.addDeadline(message, attributes.deadlineMs)
+  }
+
+  /** No later message may have a deadline yet. */
+  addDeadline(message: number, deadlineMs: number): void {
+    this.#put(message, indexes.deadlineMs, encodeDeadline(deadlineMs))
   }
 
   #put(message: number, index: number, value: number): void {
@@ -306,6 +327,7 @@ export class AttributeReader {
       linkSource: common.linkSource,
       skipsBindings: common.skipsBindings,
       dedupMode: common.dedupMode,
+      deadlineMs: common.deadlineMs,
       priority: this.priorityOf(message),
       key: this.keyOf(message),
       dedupId: this.#textIn(this.#columns.dedupId, message),
@@ -329,7 +351,15 @@ export class AttributeReader {
       linkSource: this.#frequentTextIn(this.#columns.linkSource, message),
       skipsBindings: this.#numberIn(this.#columns.skipsBindings, message),
       dedupMode: this.#numberIn(this.#columns.dedupMode, message),
+      deadlineMs: this.#numberIn(this.#columns.deadlineMs, message),
     } satisfies Record<keyof CommonAttributes, unknown>
+  }
+
+  /** Overwrites the deadline of a message in the frame's bytes, if it has one. */
+  renewDeadline(message: number, deadlineMs: number): void {
+    const column = this.#columns.deadlineMs
+    if (this.#numberIn(column, message) !== undefined)
+      this.#view.setFloat64(column + VALUE_BYTES * message, encodeDeadline(deadlineMs), true)
   }
 
   get isOrdered(): boolean {

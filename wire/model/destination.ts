@@ -43,9 +43,13 @@ export function exchangeDestination({ exchange, keys, headers }: ExchangeDestina
 }
 
 export function destinedExchange(destination: string): ExchangeDestination | undefined {
-  if (!destination.startsWith(EXCHANGE_MARK)) return undefined
+  if (!isForExchange(destination)) return undefined
   const [exchange = '', key = '', headers = '', ...others] = destination.slice(EXCHANGE_MARK.length).split(SEPARATOR)
   return { exchange, keys: [key, ...others], headers: headers === '' ? undefined : headers }
+}
+
+export function isForExchange(destination: string): boolean {
+  return destination.startsWith(EXCHANGE_MARK)
 }
 
 /** The destination as a consumer sees it: the topic, or the first routing key with its exchange. */

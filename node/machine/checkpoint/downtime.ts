@@ -19,4 +19,9 @@ export const downtimeSections = {
     restore: ({ queue, ...times }, { queues }) =>
       void Object.assign(present(queues.get(queue), 'queue').backlog, times),
   }),
+  higherClockOffsets: table({
+    columns: { offsetMs: real, untilMs: real },
+    rows: ({ state: { downtime } }) => downtime.higherOffsets,
+    restore: (row, { state }) => void state.downtime.higherOffsets.push(row),
+  }),
 } satisfies Sections

@@ -4,19 +4,28 @@
  *
  * The leader reports two bounds of the cluster's clock, each of which a majority vouches for. An outage lasts from the
  * upper bound before it to the lower bound after it, so one wrong clock cannot lengthen it.
+ *
+ * All clocks may also be behind for a while, as that of a sole node can after a boot. So an outage counts from the
+ * highest clock of the last day. With the highest ever, a clock that was once far ahead would hide outages for years.
  */
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { watchExpiry } from '../delivery/dispatch.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import type { Downtime } from '../state/downtime.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 
-export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNewLeader }: Fields): void {
+const HOUR_MS = 3_600_000
+const HIGHER_OFFSET_HOURS = 24
+
+export function clocksRead({ state, effects }: ApplyContext, { earliestMs, latestMs, isNewLeader }: Fields): void {
   if (!state.rules.countsDowntime || !isTime(earliestMs) || !isTime(latestMs) || latestMs < earliestMs) return
   const { downtime, timeMs } = state
+  downtime.higherOffsets = downtime.higherOffsets.filter(({ untilMs }) => untilMs > timeMs)
+  const highestMs = downtime.higherOffsets[0]?.offsetMs ?? downtime.clockOffsetMs
   // Under one leader, machine time does not pause. So a change of the offset means that the clocks were set.
-  const outageMs = isNewLeader === true ? Math.floor(earliestMs - timeMs - downtime.clockOffsetMs) : 0
+  const outageMs = isNewLeader === true ? Math.floor(earliestMs - timeMs - highestMs) : 0
   if (outageMs > 0) {
     downtime.keysMs += outageMs
     for (const stream of state.streams.values()) passKeys(state, stream, outageMs)
@@ -27,9 +36,19 @@ export function clocksRead({ state }: ApplyContext, { earliestMs, latestMs, isNe
       if (!downtime.isRestored) passMessages(state, queue, outageMs, withDeadLetters.has(queue))
     }
     state.workUnits += state.queues.size + state.streams.size
+    if (state.rules.remembersHighestClock) effects.push({ type: 'outageCounted', ms: outageMs })
   }
+  if (state.rules.remembersHighestClock) rememberHigherOffsets(downtime, latestMs - timeMs, timeMs)
   downtime.clockOffsetMs = latestMs - timeMs
   downtime.isRestored = false
+}
+
+/** Of each hour only the highest offset is kept, which bounds the list. */
+function rememberHigherOffsets(downtime: Downtime, newOffsetMs: number, timeMs: number): void {
+  const { clockOffsetMs: offsetMs, higherOffsets } = downtime
+  const untilMs = (Math.ceil(timeMs / HOUR_MS) + HIGHER_OFFSET_HOURS) * HOUR_MS
+  if (Number.isFinite(offsetMs) && higherOffsets.at(-1)?.untilMs !== untilMs) higherOffsets.push({ offsetMs, untilMs })
+  downtime.higherOffsets = higherOffsets.filter((each) => each.offsetMs > newOffsetMs)
 }
 
 function isTime(value: unknown): value is number {

@@ -31,7 +31,9 @@ export function appendRoute(
       ? route
       : { code: 'Validation', message: 'only an append writes to a key' }
   }
-  const { stream: name, keyWrite, delayMs, deliverAtMs } = attributes
+  const { stream: name, keyWrite, delayMs, deliverAtMs, deadlineMs } = attributes
+  if (deadlineMs !== undefined && state.clockMs > deadlineMs)
+    return { code: 'Timeout', message: 'the write has reached the cluster after its deadline' }
   const forbidden = streamNameProblem(name) === undefined ? deny(state, session, 'write stream', name) : undefined
   if (forbidden !== undefined) return forbidden
   const target = state.streams.get(name)

@@ -9,6 +9,11 @@ export class Downtime {
   keysMs = 0
   /** The cluster's clock minus machine time, at most, as the leader has last reported it. Infinity before any report. */
   clockOffsetMs = Number.POSITIVE_INFINITY
+  /**
+   * The earlier values of `clockOffsetMs` that were higher than all later ones, the highest first. Each counts until the
+   * machine time `untilMs`.
+   */
+  higherOffsets: { readonly offsetMs: number; readonly untilMs: number }[] = []
   /** True from a restore until the first report of the new cluster. */
   isRestored = false
 

@@ -248,6 +248,8 @@ export type Effect =
     }
   /** A list or a stream was deleted because its TTL has ended. The leader writes that to its audit log. */
   | { readonly type: 'keyExpired'; readonly kind: 'list' | 'stream'; readonly name: string }
+  /** TTLs have counted this time without a leader. The leader logs it. */
+  | { readonly type: 'outageCounted'; readonly ms: number }
   /** Messages in this queue have failed so often that they may be poison messages. */
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }
   | { readonly type: 'deadLettered'; readonly reason: DeathReason; readonly count: number }

@@ -9,10 +9,10 @@ const HOUR_MS = 3_600_000
 const START_MS = 1_800_000_000_000
 
 /** Each queue has one message, and a TTL of an hour. */
-function begin(first: World = new MirroredWorld()) {
+function begin(first: World = new MirroredWorld(), version = MACHINE_VERSION) {
   let world = first
-  if (world instanceof MirroredWorld) world.raise(MACHINE_VERSION)
-  else world.machine.raise(MACHINE_VERSION)
+  if (world instanceof MirroredWorld) world.raise(version)
+  else world.machine.raise(version)
   const client = world.open({ leaseMs: HOUR_MS })
   const queues: Record<string, SettingChanges> = {
     dead: {},
@@ -60,6 +60,45 @@ it('One wrong clock expires nothing, whether it is behind before the outage or a
   const { report, ready } = begin()
   report(true, -2 * HOUR_MS, 0)
   report(true, 1_000, 2 * HOUR_MS)
+  expect(ready()).toEqual([1, 1, 1])
+})
+
+it.each([
+  [10, [1, 0, 1]],
+  [MACHINE_VERSION, [1, 1, 1]],
+])('After a start with a clock that is behind, the right clock leaves in version %i: %j', (version, left) => {
+  const { report, ready } = begin(new MirroredWorld(), version)
+  report(true, 0)
+  report(true, -2 * HOUR_MS)
+  report(true, -3 * HOUR_MS)
+  report(true, 1_000)
+  expect(ready()).toEqual(left)
+  report(true, HOUR_MS + 1_000)
+  expect(ready()).toEqual([1, 0, 1])
+})
+
+it('A clock that was ahead hides outages for a day, and each later clock for a day of its own', () => {
+  const { report, world } = begin(new World())
+  const counted = () => world.machine.inspect(({ downtime }) => downtime.keysMs)
+  report(true, 1_000 * HOUR_MS)
+  report(false, 0)
+  world.advance(23 * HOUR_MS)
+  report(true, HOUR_MS)
+  report(true, -500 * HOUR_MS)
+  expect(counted()).toBe(0)
+  world.advance(3 * HOUR_MS)
+  report(true, 3 * HOUR_MS)
+  expect(counted()).toBe(2 * HOUR_MS)
+})
+
+it('The keys of a restored backup of version 9 count its age', () => {
+  const { report, ready, restore, world } = begin(new World(), 9)
+  world.clockMs = START_MS + world.timeMs
+  world.advance(0)
+  restore()
+  world.machine.raise(10)
+  report(true, 2 * HOUR_MS)
+  expect(world.machine.inspect(({ downtime }) => downtime.keysMs)).toBe(2 * HOUR_MS)
   expect(ready()).toEqual([1, 1, 1])
 })
 

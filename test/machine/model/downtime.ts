@@ -2,9 +2,17 @@
 import type { NodeCommand } from '../../../node/machine/entry/node-command.ts'
 import { DEAD_LETTERS, type ModelState } from './state.ts'
 
+const HOUR_MS = 3_600_000
+
 export function readClocks(model: ModelState, command: Extract<NodeCommand, { type: 'clocksRead' }>): void {
   if (model.machineVersion < 10 || command.latestMs < command.earliestMs) return
-  const outageMs = Math.floor(command.earliestMs - model.timeMs - model.clockOffsetMs)
+  const recent = model.formerOffsets.filter(
+    ({ endedMs }) => model.timeMs < (Math.ceil(endedMs / HOUR_MS) + 24) * HOUR_MS,
+  )
+  const highestMs = Math.max(model.clockOffsetMs, ...recent.map(({ offsetMs }) => offsetMs))
+  const outageMs = Math.floor(command.earliestMs - model.timeMs - highestMs)
+  if (model.machineVersion >= 11 && Number.isFinite(model.clockOffsetMs))
+    model.formerOffsets.push({ offsetMs: model.clockOffsetMs, endedMs: model.timeMs })
   model.clockOffsetMs = command.latestMs - model.timeMs
   if (!command.isNewLeader || outageMs <= 0) return
   for (const { messages } of model.streams.flatMap(({ partitions }) => partitions)) {

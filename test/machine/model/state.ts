@@ -534,6 +534,7 @@ export class ModelState {
   lastBackupMs: number | undefined
   /** The cluster's clock minus machine time, as last reported. */
   clockOffsetMs = Number.POSITIVE_INFINITY
+  readonly formerOffsets: { readonly offsetMs: number; readonly endedMs: number }[] = []
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
     { name: 'amq.match', kind: 'headers' },

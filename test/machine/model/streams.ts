@@ -246,9 +246,10 @@ export function rejectionOfAppend(
   model: ModelState,
   session: ModelSession,
   destination: string,
-  { stream: name, keyWrite, delayMs, deliverAtMs, streamId, linkSource, skipsBindings }: MessageAttributes,
+  { stream: name, keyWrite, delayMs, deliverAtMs, streamId, linkSource, skipsBindings, deadlineMs }: MessageAttributes,
 ): CommandResult | undefined {
   if (name === undefined) return keyWrite === undefined ? undefined : rejected('Validation')
+  if ((deadlineMs ?? Infinity) < model.clockMs) return rejected('Timeout')
   if (!mayUseStream(model, session, 'write', name)) return rejected('Forbidden')
   if (queueNameProblem(name) !== undefined) return rejected('Validation')
   const stream = model.streamNamed(name)

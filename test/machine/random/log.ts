@@ -192,12 +192,16 @@ function publishFrame(draw: Draw): TestFrame {
         : { linkSource: pick(attributeValues.linkSource) }
     return { ...each, ...(streamId !== undefined && { streamId }), ...(turn % 5 > 0 && bindings) }
   }
+  const withDeadline = (each: MessageAttributes): MessageAttributes => {
+    if (model.machineVersion < 11 || stream === undefined || random.chance(0.6)) return each
+    return { ...each, deadlineMs: Math.max(0, Math.floor(model.clockMs) + random.pick(attributeValues.deadlineMs)) }
+  }
   const published = {
     ...stamp(draw),
     topics,
     sizes,
     protocol,
-    attributes: attributes.map(withPartition).map(withMaxAttempts).map(asCopy),
+    attributes: attributes.map(withPartition).map(withMaxAttempts).map(asCopy).map(withDeadline),
   }
   if (random.chance(0.04)) return { ...published, kind: 'refused' }
   // A part of a transaction is never sent again.

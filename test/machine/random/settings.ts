@@ -127,6 +127,8 @@ export const attributeValues: Values<MessageAttributes> = {
   ],
   skipsBindings: [0, 1, 1],
   dedupMode: [0, 1, 1, 2, 2, 2],
+  /** From the cluster's clock. */
+  deadlineMs: [-1, 0, 100, 60_000, 60_000],
 }
 
 export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
@@ -144,6 +146,7 @@ export function drawAttributes(random: Chooser, clockMs: number): MessageAttribu
       linkSource: 0,
       skipsBindings: 0,
       dedupMode: 0,
+      deadlineMs: 0,
     })
     attributes[name] = random.pick<unknown>(attributeValues[name])
   }

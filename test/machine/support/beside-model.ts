@@ -268,6 +268,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
     'deadLettered',
     'audited',
     'keyExpired',
+    'outageCounted',
     'acknowledged',
   ]
   const others = effects.filter((effect) => !apart.includes(effect.type) || isRepeat(effect)).map(withoutMeasures)

@@ -170,6 +170,8 @@ export const Section = {
   /** This section and the next one exist since machine version 10. */
   downtime: 218,
   queueDowntimes: 219,
+  /** Since machine version 11. */
+  higherClockOffsets: 221,
   /** The last section. It has the total numbers of chunks and of rows, so that the reader detects missing data. */
   end: 19,
 } as const
