@@ -11,6 +11,7 @@ import type { Clock } from '../../raft/index.ts'
 export interface ClusterClockOptions {
   readonly clock: Pick<Clock, 'now'>
   readonly wallNow: () => number
+  readonly isVoter: () => boolean
   /** The voters besides this node. */
   readonly others: () => readonly string[]
   /** Returns the member's wall-clock time minus this node's monotonic time, or undefined if it is unknown. */
@@ -32,7 +33,7 @@ export class ClusterClock {
     this.#options = options
   }
 
-  /** Call about once a second. */
+  /** Call about once a second, and when the leader or the members change. */
   refresh(): void {
     const offsets = new Map<string, number>()
     for (const member of this.#options.others()) {
@@ -44,22 +45,23 @@ export class ClusterClock {
 
   /** Returns the cluster's time in whole milliseconds. The time may go backwards. */
   now(): number {
-    const shown = this.#readings()
+    // A learner's own clock counts only while it knows no other.
+    const shown = this.#readings(this.#offsets.size === 0 || this.#options.isVoter())
     return Math.floor(shown[(shown.length - 1) >> 1]!)
   }
 
   /** Returns undefined while this node knows the clocks of no majority. */
   bounds(): ClockBounds | undefined {
-    const shown = this.#readings()
+    const shown = this.#readings(true)
     const majority = 1 + Math.floor((this.#options.others().length + 1) / 2)
     if (shown.length < majority) return undefined
     const [earliestMs, latestMs] = [shown.at(-majority)!, shown[majority - 1]!]
     return { earliestMs: Math.floor(earliestMs), latestMs: Math.floor(latestMs) }
   }
 
-  #readings(): number[] {
+  #readings(hasOwn: boolean): number[] {
     const { clock, wallNow } = this.#options
-    const shown = [wallNow()]
+    const shown = hasOwn ? [wallNow()] : []
     for (const offset of this.#offsets.values()) shown.push(clock.now() + offset)
     return shown.sort((a, b) => a - b)
   }

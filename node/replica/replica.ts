@@ -141,6 +141,7 @@ export class Replica implements StateMachine {
     this.#clusterClock = new ClusterClock({
       clock,
       wallNow,
+      isVoter: () => this.#member === 'voter',
       others: () => (this.#membership?.voters ?? []).map(({ id }) => id).filter((id) => id !== boot.node),
       offsetOf: (member) => mesh.clockOffset(member),
     })
@@ -443,6 +444,7 @@ export class Replica implements StateMachine {
   onRoleChange(change: RoleChange): void {
     const previous = this.#role
     this.#role = change
+    this.#clusterClock.refresh()
     if (change.role === 'leader') this.proposer.lead()
     else this.proposer.end()
     if (change.leader !== previous.leader || change.term !== previous.term) this.router.lead(change.leader)
@@ -497,6 +499,8 @@ export class Replica implements StateMachine {
     // Write an expired Redis key to the audit log only after the leader has applied the first entry of its term.
     // Earlier entries are from previous terms, and may be a replay after a restart.
     if (effect.type === 'keyExpired' && this.#role.established) this.#expiries.add(effect.kind, effect.name)
+    if (effect.type === 'outageCounted' && this.#role.established)
+      this.#options.config.logger.info('TTLs have counted the time without a leader', { seconds: effect.ms / 1_000 })
   }
 
   #logFailures(queue: string, failures: number): void {
@@ -553,6 +557,7 @@ export class Replica implements StateMachine {
     const isOwn = (member: Member) => member.id === boot.node && member.incarnation === identity.incarnation
     const isVoter = voters.some(isOwn) || votersOutgoing.some(isOwn)
     this.#member = isVoter ? 'voter' : learners.some(isOwn) ? 'learner' : 'none'
+    this.#clusterClock.refresh()
     if (!this.#isArrivalLogged) this.#logArrival(entry.index === 1 && isVoter, membership)
     identity.setClusterId(clusterId).then(() => mesh.clusterKnown(), onFatal)
     if (this.#member !== 'none') identity.markJoined().catch(onFatal)

@@ -6,12 +6,13 @@ const TRUE_MS = 1_700_000_000_000
 
 /** The clock of a node with these other voters. `errors` are how far the clocks are ahead, this node's first. */
 function scene(...errors: (number | undefined)[]) {
-  const state = { nowMs: 5_000, errors }
+  const state = { nowMs: 5_000, errors, isVoter: true }
   const others = errors.slice(1).map((_, i) => `n${i + 1}`)
   const trueMs = () => TRUE_MS + state.nowMs
   const cluster = new ClusterClock({
     clock: { now: () => state.nowMs },
     wallNow: () => trueMs() + state.errors[0]!,
+    isVoter: () => state.isVoter,
     others: () => others,
     offsetOf: (member) => {
       const error = state.errors[Number(member.slice(1))]
@@ -27,6 +28,12 @@ it('A single wrong clock of three does not count, whichever it is', () => {
     expect(scene(wrong, 0, 3).errorMs()).toBe(wrong > 0 ? 3 : 0)
     expect(scene(0, wrong, 3).errorMs()).toBe(wrong > 0 ? 3 : 0)
   }
+})
+
+it("A learner's wrong clock does not count beside a single voter", () => {
+  const { state, errorMs } = scene(-YEAR_MS, 0)
+  state.isVoter = false
+  expect(errorMs()).toBe(0)
 })
 
 it('A jump of the own clock changes nothing, before the others have sent their time again', () => {
