@@ -1,4 +1,4 @@
-/** The allowances of customers (state/shares.ts), and the keys that share their turns, in a checkpoint. */
+/** The allowances of customers (state/usage/shares.ts), and the keys that share their turns, in a checkpoint. */
 import { QUOTAS } from '../../../wire/model/quotas.ts'
 import { integer, queueById, text } from './columns.ts'
 import { ensure, present } from './format/errors.ts'

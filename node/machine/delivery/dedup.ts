@@ -20,8 +20,8 @@ import type { IdHolder } from '../state/dedup/job-ids.ts'
 import { DedupKey, nameText } from '../state/dedup/key.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
-import { allowanceOf, customerOf, halfOfRest } from '../state/shares.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
+import { allowanceOf, customerOf, halfOfRest } from '../state/usage/shares.ts'
 
 /**
  * A quota of n dedup ids also limits their total length, including their destinations, to n times this many characters.

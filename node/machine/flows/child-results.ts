@@ -5,8 +5,8 @@ import type { FlowOmission } from '../../../wire/model/flow.ts'
 import type { MessageMetadata } from '../backlog/message-metadata.ts'
 import { FLOW_RESULTS_QUOTA_FACTOR } from '../base/constants.ts'
 import { deny, isDeniedTo } from '../routing/authorize.ts'
-import { customerOf, shareOf } from '../state/shares.ts'
 import type { Queue, State } from '../state/state.ts'
+import { customerOf, shareOf } from '../state/usage/shares.ts'
 import type { ChildResult, Flow, FlowJob } from './table.ts'
 
 /** Results may take a customer beyond its share by this factor, which leaves the others a quarter. */

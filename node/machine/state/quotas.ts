@@ -16,10 +16,10 @@ import {
   USAGE_ADVICE,
 } from '../../../wire/model/quotas.ts'
 import type { Rejection } from './outcomes.ts'
-import { customerOf, roomInShare } from './shares.ts'
 import type { Session, State, Stream } from './state.ts'
 import { usedByUser } from './usage/counters.ts'
 import type { SessionIdentity } from './usage/identities.ts'
+import { customerOf, roomInShare } from './usage/shares.ts'
 
 /** The quotas from which a stream reserves capacity when it is declared. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]

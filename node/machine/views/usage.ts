@@ -5,10 +5,10 @@
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { type CustomerUsage, QUOTAS, type Quota, type UsageLocation } from '../../../wire/model/quotas.ts'
 import { kafkaOf } from '../protocols.ts'
-import { hasShares, shareOf } from '../state/shares.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 import { customersOf, usedByCustomer } from '../state/usage/counters.ts'
 import { isSameUser } from '../state/usage/quota-owners.ts'
+import { hasShares, shareOf } from '../state/usage/shares.ts'
 import { View } from './view.ts'
 
 type Steps<Result> = Generator<undefined, Result>

@@ -2,7 +2,7 @@
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { QUOTAS, type Quota, type QuotaUsage } from '../../../wire/model/quotas.ts'
+import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { roundedBytes, sumOf } from './capacity.ts'
 import { excessOfCluster } from './cluster-limits.ts'
 import { CUSTOMERS, isCustomer, nameOf } from './principals.ts'
@@ -63,7 +63,7 @@ export function grantAllowances(model: ModelState): void {
   const granted = allowances.getOrInsert(model, new Map())
   for (const customer of CUSTOMERS) {
     const [own, all] = [usageOf(model, customer), usageOf(model, nameOf(customer))]
-    for (const quota of QUOTAS.filter((each) => !OF_MESSAGES.includes(each))) {
+    for (const quota of (Object.keys(own) as Quota[]).filter((each) => !OF_MESSAGES.includes(each))) {
       const limit = quotasOf(model, customer)[quota]
       if (limit !== undefined && own[quota] >= limit - all[quota])
         granted.set(`${quota} ${customer}`, { amount: own[quota], limit })

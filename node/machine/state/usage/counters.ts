@@ -54,7 +54,7 @@ export function usedByUser(state: State, user: string, quota: Quota): number {
   return counters[quota](state, user, ofUser)
 }
 
-/** The quota must have shares (../shares.ts). */
+/** The quota must have shares (shares.ts). */
 export function usedByCustomer(state: State, customer: string, quota: Quota): number {
   return counters[quota](state, customer, ofCustomer)
 }

@@ -53,7 +53,7 @@ export class Usage {
   readonly responders = new UserTally()
   /** The cluster-wide usage that counts toward the limits `storeKeys` and `storeBytes`. */
   readonly cluster = { keys: 0, storeBytes: 0 }
-  /** By customer (../shares.ts). Unlike the counters, checkpoints store them. They never change after the upgrade. */
+  /** By customer (shares.ts). Unlike the counters, checkpoints store them. They never change after the upgrade. */
   allowances = new Map<string, { [Q in Quota]?: Allowance }>()
   /**
    * The quota owner of the messages in the frame that is being applied (quota-owners.ts). It is undefined between

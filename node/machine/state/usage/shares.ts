@@ -1,11 +1,11 @@
 /**
  * The share of a customer, which is a principal with claims: it may have half of what the others leave of each quota of
- * its user (ADR 88). All checks of quotas come here through quotas.ts.
+ * its user (ADR 88). All checks of quotas come here through ../quotas.ts.
  */
-import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
-import { QUOTAS, type Quota } from '../../../wire/model/quotas.ts'
-import type { State } from './state.ts'
-import { customersOf, usedByCustomer, usedByUser } from './usage/counters.ts'
+import { hasClaims, userNameOf } from '../../../../wire/model/permissions/principal.ts'
+import { QUOTAS, type Quota } from '../../../../wire/model/quotas.ts'
+import type { State } from '../state.ts'
+import { customersOf, usedByCustomer, usedByUser } from './counters.ts'
 
 /** `connections` has a quota for each identity instead. The groups of Redis's streams are counted only by user. */
 const UNSHARED: readonly Quota[] = ['connections', 'redisGroups', 'redisConsumers', 'redisPendingEntries']
