@@ -298,7 +298,7 @@ describe('the chart', { timeout: MINUTES }, () => {
     const { args } = checksOf({ replicas: count }).quorum.spec.containers[0]
     const mesh = closeAfterTest(await LoopbackMesh.start({}, count))
     const check = async () => (await runCli([...args, '--server', mesh.url('n1')])).code
-    await eventually(async () => expect(await check()).toBe(0), { withinMs: MINUTES })
+    await eventually(async () => expect(await check()).toBe(0), { pollMs: 500 })
     await mesh.stopNode('n2')
     expect(await check()).toBeGreaterThan(0)
   })
@@ -404,6 +404,15 @@ describe('an API server', { timeout: MINUTES }, () => {
     expect(metadata.labels).toEqual({ app: 'mq', team: 'shop' })
     expect(spec.topologySpreadConstraints[0].topologyKey).toBe('topology.kubernetes.io/zone')
     expect(get('cronjob', 'mq-backup').spec.jobTemplate.spec.template.spec.containers[0].args).toContain('--keep=7')
+  })
+
+  it('asks for a spare voter only if the cluster has three before the upgrade', () => {
+    const release = ['mq', CHART, '--namespace', 'grown']
+    const growing = () => helm(['upgrade', ...release, '--dry-run=server'], { replicas: 5 })
+    helm(['install', ...release, '--create-namespace'], { replicas: 2 })
+    expect(growing()).toContain('--spare=0')
+    helm(['upgrade', ...release, '--no-hooks'], { replicas: 3 })
+    expect(growing()).toContain('--spare=1')
   })
 
   it('lets Helm take over the manifest, and upgrade it to more memory and nodes', () => {

@@ -42,8 +42,11 @@ spec:
       volumes: {{ toJson $files.volumes }}
 ---
 {{- $name = printf "%s-quorum" .Release.Name }}
+{{- /* The check concerns the cluster before the upgrade, which has fewer voters if the upgrade adds some. */}}
+{{- $before := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" .Values.replicas }}
+{{- $spare := lt (min $before .Values.replicas) 3 | ternary "--spare=0" "--spare=1" }}
 # Kubernetes replaces the last pod whatever the state of the others, and whatever the disruption budget says. So one
-# voter must be able to fail. With fewer than three, none can, and the command only requires that all of them run.
+# voter must be able to fail. With fewer than three, none can, so it is only required that all of them run.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -54,5 +57,5 @@ spec:
   # The retries cover an election, and the 30 seconds in which DNS may have the old address of a restarted pod.
   backoffLimit: 2
   template:
-    {{- include "meshmq.commandPod" (dict "root" $root "name" $name "args" (list "check" "quorum") "resources" $resources) | nindent 4 }}
+    {{- include "meshmq.commandPod" (dict "root" $root "name" $name "args" (list "check" "quorum" $spare) "resources" $resources) | nindent 4 }}
 {{- end }}
