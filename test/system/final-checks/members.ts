@@ -14,7 +14,9 @@ export interface MemberCheckContext extends CheckContext {
 const SEED_DIVISOR = 7
 const settledWithinMs = 30_000
 /** A learner that has answered the leader's question is promoted within a heartbeat and a poll. */
-const silentMsMax = 300
+const silentMsMax = 250
+/** Less than an election timeout, so Raft still counts on the learner. */
+const hangMs = 500
 
 export async function runMemberCheck(seed: number, context: MemberCheckContext): Promise<void> {
   const { nodes, shared, trace } = context
@@ -49,7 +51,9 @@ async function losesFounders(context: MemberCheckContext): Promise<void> {
   for (const node of founders) {
     node.crash(random.chance(0.5))
     node.wipe()
-    node.membership = random.pick([{ cluster }, { cluster }, { cluster, voter: true }, { cluster, join }, { join }])
+    node.membership = random.pick(
+      random.chance(0.8) ? [{ cluster }, { cluster, voter: true }] : [{ cluster, join }, { join }],
+    )
   }
   const heals = founders.flatMap((founder, i) =>
     others
@@ -83,13 +87,16 @@ async function hangsLearner({
   node.membership = { join, voter: true }
   node.start()
   await run(settledWithinMs, () => node.core?.replica.ready === true)
-  await run(random.between(10_000, 12_000), isPromoted)
-  if (isPromoted()) return
+  await run(9_000 + random.below(hangMs))
   counts.hungLearners++
-  node.pause()
-  const pausedAtMs = network.scheduler.now()
-  await run(2_000, isPromoted)
-  const silentMs = network.scheduler.now() - pausedAtMs
-  if (isPromoted() && silentMs > silentMsMax)
-    throw new Violation('a learner that hangs is not promoted', `${node.id} has been silent for ${silentMs} ms`)
+  for (let hangs = 0; hangs < 8 && !isPromoted(); hangs++) {
+    const pausedAtMs = network.scheduler.now()
+    node.pause()
+    await run(hangMs, isPromoted)
+    const silentMs = network.scheduler.now() - pausedAtMs
+    if (isPromoted() && silentMs > silentMsMax)
+      throw new Violation('a learner that hangs is not promoted', `${node.id} has been silent for ${silentMs} ms`)
+    node.resume()
+    await run(10, isPromoted)
+  }
 }
