@@ -51,7 +51,7 @@ async function losesFounders(context: MemberCheckContext): Promise<void> {
   for (const node of founders) {
     node.crash(random.chance(0.5))
     node.wipe()
-    node.membership = random.pick(
+    node.membership = random.pick<SimulatedNode['membership']>(
       random.chance(0.8) ? [{ cluster }, { cluster, voter: true }] : [{ cluster, join }, { join }],
     )
   }
