@@ -6,7 +6,7 @@ export { type ClusterControl, parseOperation } from './cluster.ts'
 export { Dashboard } from './dashboard.ts'
 export { type AdminOptions, createAdminHandler } from './http.ts'
 export type { ManagementSource } from './management/source.ts'
-export { NodeMetrics } from './metrics.ts'
+export { NodeMetrics } from './metrics/metrics.ts'
 export { processDescriber } from './process-facts.ts'
 export type { MessagePublisher } from './publish.ts'
 export type {

@@ -9,7 +9,7 @@ import {
   NodeMetrics,
   type NodeStatus,
 } from '../../node/admin/index.ts'
-import { QUEUE_SERIES_MAX } from '../../node/admin/queue-metrics.ts'
+import { QUEUE_SERIES_MAX } from '../../node/admin/metrics/queue.ts'
 import type { ProbeResult, QueueMetrics } from '../../node/admin/source.ts'
 import { Access } from '../../node/auth/access.ts'
 import { eventually } from '../support/eventually.ts'

@@ -9,8 +9,7 @@
  *
  * Extras are optional fields that most messages do not have, in a MessagePack map. The map is present only if the frame
  * has such a field. `fence`, `keepsResults` and `waitedMs` apply to all messages of the frame. Each other extra is an
- * array with a value for each row, which is null for messages without the field. Clients ignore unknown extras, and
- * clients of release 0.1.0 do not read beyond the last message.
+ * array with a value for each row, which is null for messages without the field. Clients ignore unknown extras.
  */
 import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'

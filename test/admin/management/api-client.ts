@@ -11,6 +11,8 @@ export interface CallOptions {
   /** `user:password`. Default `guest:guest`. Null: no Basic login. */
   readonly auth?: string | null
   readonly method?: string
+  /** A path outside the management API. */
+  readonly path?: string
   /** The body of the request. Anything but a string is sent as JSON. */
   readonly body?: unknown
   readonly headers?: Readonly<Record<string, string>>

@@ -10,7 +10,7 @@ it('Of a burst of queries, those that fit in the time succeed, and the rest fail
   const queries = new Queries({ clock, scheduleFlush: now, scheduleCall: now, problem }, 2_050)
   const startMs = now()
   const outcomes = Array.from({ length: 11_000 }, () =>
-    queries.ask('status', {}).then(
+    queries.ask('overrides', {}).then(
       () => 'answered',
       ({ code, outcome }) => `${code} ${outcome} after ${now() - startMs} ms`,
     ),

@@ -3,10 +3,10 @@
  * since each series costs memory on the node and in Prometheus.
  */
 import type { Registry } from 'prom-client'
-import { systemClock } from '../base/clock.ts'
-import { inSlices, nextTurn } from '../base/time-slice.ts'
+import { systemClock } from '../../base/clock.ts'
+import { inSlices, nextTurn } from '../../base/time-slice.ts'
 import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
-import type { QueueMetrics, StateMetrics } from './source.ts'
+import type { QueueMetrics, StateMetrics } from '../source.ts'
 
 /** How many queues, and how many streams, get their own series unless the option `queueSeriesMax` is set. */
 export const QUEUE_SERIES_MAX = 1_000

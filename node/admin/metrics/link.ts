@@ -3,11 +3,11 @@
  * when the process that runs the link has stopped.
  */
 import type { Registry } from 'prom-client'
-import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
-import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../wire/model/links/link.ts'
-import { systemClock } from '../base/clock.ts'
+import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
+import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../../wire/model/links/link.ts'
+import { systemClock } from '../../base/clock.ts'
 import { addCounters, addGauges, type Sample } from './series.ts'
-import type { LinkSource } from './source.ts'
+import type { LinkSource } from '../source.ts'
 
 /**
  * The time limit for reading the stored records of links during a scrape. Records that take longer, for example because

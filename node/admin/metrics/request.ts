@@ -1,6 +1,6 @@
 /** The metrics of requests, by the pattern of their responders. A label for the topic would have no bound. */
 import type { Registry } from 'prom-client'
-import { LATENCY_BOUNDS_MS, Outcome, type RequestMetrics } from '../../wire/model/management/request-counts.ts'
+import { LATENCY_BOUNDS_MS, Outcome, type RequestMetrics } from '../../../wire/model/management/request-counts.ts'
 import { addCounter, addCounters, addGauges, addHistograms, OTHERS, type Sample } from './series.ts'
 
 export function addRequests(registry: Registry, { patterns, withoutResponder }: RequestMetrics): void {

@@ -7,24 +7,24 @@
  */
 
 import { Histogram, Registry } from 'prom-client'
-import { deathReasons } from '../../wire/frames/deliver.ts'
-import type { LimitUsage } from '../../wire/model/cluster-limits.ts'
-import { type MemoryStatus, memoryLevels } from '../../wire/model/management/memory.ts'
-import { userNameOf } from '../../wire/model/permissions/principal.ts'
-import type { CustomerUsage, QuotaInUse } from '../../wire/model/quotas.ts'
-import { systemClock } from '../base/clock.ts'
-import { snakeCase } from '../base/option-names.ts'
-import { nextTurn } from '../base/time-slice.ts'
-import type { Totals } from '../machine/index.ts'
-import { addBucket } from './bucket-metrics.ts'
-import { addBullmq } from './bullmq-metrics.ts'
-import { addLinks } from './link-metrics.ts'
-import { LoopStall } from './loop-stall.ts'
-import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process-metrics.ts'
-import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
-import { addFailingScripts, addRedisUsage } from './redis-metrics.ts'
-import { addRequests } from './request-metrics.ts'
-import { addResults } from './result-metrics.ts'
+import { deathReasons } from '../../../wire/frames/deliver.ts'
+import type { LimitUsage } from '../../../wire/model/cluster-limits.ts'
+import { type MemoryStatus, memoryLevels } from '../../../wire/model/management/memory.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import type { CustomerUsage, QuotaInUse } from '../../../wire/model/quotas.ts'
+import { systemClock } from '../../base/clock.ts'
+import { snakeCase } from '../../base/option-names.ts'
+import { nextTurn } from '../../base/time-slice.ts'
+import type { Totals } from '../../machine/index.ts'
+import { addBucket } from './bucket.ts'
+import { addBullmq } from './bullmq.ts'
+import { addLinks } from './link.ts'
+import { LoopStall } from '../loop-stall.ts'
+import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process.ts'
+import { addQueues, QUEUE_SERIES_MAX } from './queue.ts'
+import { addFailingScripts, addRedisUsage } from './redis.ts'
+import { addRequests } from './request.ts'
+import { addResults } from './result.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type {
   BroadcastMetrics,
@@ -33,8 +33,8 @@ import type {
   ScheduleMetrics,
   StorageMetrics,
   TrafficMetrics,
-} from './source.ts'
-import { addStreamPages, addStreams } from './stream-metrics.ts'
+} from '../source.ts'
+import { addStreamPages, addStreams } from './stream.ts'
 
 /** Histogram buckets for log syncs, in seconds. They range from a fast NVMe drive to a failing one. */
 const syncBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]

@@ -1,6 +1,6 @@
 /** The metrics of the bucket. A cluster without a bucket has none of them. */
 import type { Registry } from 'prom-client'
-import type { BucketMetrics } from '../../wire/model/management/bucket.ts'
+import type { BucketMetrics } from '../../../wire/model/management/bucket.ts'
 import { addCounter, addGauge } from './series.ts'
 
 export function addBucket(registry: Registry, bucket: BucketMetrics): void {

@@ -1,9 +1,9 @@
 /** The metrics of BullMQ's queues. The reasons of failed jobs are not labels, since they are users' text without a limit. */
 import type { Registry } from 'prom-client'
-import { backlogOf, bullmqStates } from '../../wire/frameworks/bullmq.ts'
-import type { BullmqQueue } from '../../wire/model/management/bullmq.ts'
-import { systemClock } from '../base/clock.ts'
-import { nextTurn } from '../base/time-slice.ts'
+import { backlogOf, bullmqStates } from '../../../wire/frameworks/bullmq.ts'
+import type { BullmqQueue } from '../../../wire/model/management/bullmq.ts'
+import { systemClock } from '../../base/clock.ts'
+import { nextTurn } from '../../base/time-slice.ts'
 import { addGauges, OTHERS, type Sample } from './series.ts'
 
 export async function addBullmq(registry: Registry, queues: readonly BullmqQueue[], seriesMax: number): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks'
 import type { Registry } from 'prom-client'
-import type { LoopDelays } from './loop-stall.ts'
+import type { LoopDelays } from '../loop-stall.ts'
 import { addCounter, addGauge, addGauges } from './series.ts'
 
 /** The process's file descriptors; undefined where the system does not report them. */

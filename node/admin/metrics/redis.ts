@@ -1,7 +1,7 @@
 /** The metrics of Redis's keys and scripts. */
 import type { Registry } from 'prom-client'
-import type { RedisUsage } from '../../wire/model/management/keyspace.ts'
-import type { FailingScript } from '../../wire/model/management/problems.ts'
+import type { RedisUsage } from '../../../wire/model/management/keyspace.ts'
+import type { FailingScript } from '../../../wire/model/management/problems.ts'
 import { addCounters, addGauges, type Sample } from './series.ts'
 
 const GAUGES = [
