@@ -1,4 +1,5 @@
 /** Formats numbers, durations and times. Each kind has one format, so that columns are easy to compare. */
+import { counted as countedIn } from '../wire/counted.ts'
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const tenths = new Intl.NumberFormat('en', { minimumFractionDigits: 1, maximumFractionDigits: 1 })
@@ -99,7 +100,7 @@ export function relative(at: Date): string {
 
 /** Formats a count with its noun, such as `1 message` or `2 messages`. */
 export function counted(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
+  return countedIn(value, noun, undefined, count)
 }
 
 export function dateOf(ms: number | undefined): Date | undefined {

@@ -1,4 +1,5 @@
 /** Publishes many messages with one call. A batch waits while the client's buffer is full. */
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { shareClass } from '../../wire/shared-class.ts'
 import { positive } from '../base/option-values.ts'
@@ -37,7 +38,7 @@ export class BatchError extends MeshError {
   constructor(results: readonly BatchResult[]) {
     const errors = results.flatMap(({ error }) => error ?? [])
     const cause = errors[0]!
-    const message = `${errors.length} of ${results.length} messages have failed; the first: ${cause.message}`
+    const message = `${errors.length} of ${counted(results.length, 'message has', 'messages have')} failed; the first: ${cause.message}`
     const isNoneStored = results.every(({ error }) => error?.outcome === 'not-applied')
     super(cause.code, message, { cause, outcome: isNoneStored ? 'not-applied' : 'unknown' })
     // It is not enumerable, so that a logged error does not list a million results.

@@ -2,6 +2,7 @@
  * The option `own` of `queue.redrive` and `queue.purgeDeadLetters`. Both calls work on the dead letters in a queue. With
  * `own`, they work on those that have failed in it, and run once for each queue that holds some.
  */
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
@@ -48,7 +49,7 @@ export async function changeDeadLetters(
       count += await change(holder, queue, count)
     } catch (cause) {
       if (count === 0 || !(cause instanceof MeshError)) throw cause
-      const problem = `${cause.message}; before that, ${call} has handled ${count} dead letters in other queues`
+      const problem = `${cause.message}; before that, ${call} has handled ${counted(count, 'dead letter')} in other queues`
       const outcome = cause.outcome === 'unknown' ? 'unknown' : 'applied'
       const moved = call === 'redrive' && { moved: count + (cause.moved ?? 0) }
       throw new MeshError(cause.code, problem, { outcome, cause, ...moved })

@@ -3,6 +3,7 @@
  * ready messages to another queue. The cluster does the work, and the client polls its progress.
  */
 
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
@@ -187,13 +188,13 @@ const stops = {
  */
 function resultOf(progress: RedriveStats | undefined, moved: number): number {
   if (progress === undefined) {
-    const message = `the move has ended after at least ${moved} messages, and the cluster no longer knows its result`
+    const message = `the move has ended after at least ${counted(moved, 'message')}, and the cluster no longer knows its result`
     throw new MeshError('NotFound', message, { outcome: 'unknown', moved })
   }
   if (progress.stoppedBy === undefined) return moved
   const { queue, reason } = progress.stoppedBy
   const [code, cause] = stops[reason]
-  const message = `the queue '${queue}' ${cause}: ${moved} messages were moved, and the others stay where they are`
+  const message = `the queue '${queue}' ${cause}: ${counted(moved, 'message was', 'messages were')} moved, and the others stay where they are`
   const outcome = moved > 0 ? 'applied' : 'not-applied'
   throw new MeshError(code, message, { outcome, moved })
 }

@@ -1,5 +1,6 @@
 /** Implements `queue.resumeFlow`. One command redrives a bounded number of jobs, so it may send several. */
 
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { jobsOf } from '../message/flow-reads.ts'
 import type { Session } from '../session.ts'
@@ -41,6 +42,6 @@ export async function resumeFlow(
     from = Number(result.next)
   } while (from > 0)
   if (full === 0) return { resumed, gone, remaining: Math.max(0, failed.length - gone.length - resumed) }
-  const problem = `a queue of the flow is full: ${resumed} jobs were resumed, and the others stay dead letters`
+  const problem = `a queue of the flow is full: ${counted(resumed, 'job was', 'jobs were')} resumed, and the others stay dead letters`
   throw new MeshError('QueueFull', problem, { outcome: resumed > 0 ? 'applied' : 'not-applied', moved: resumed })
 }

@@ -4,6 +4,7 @@
  * the command skips it.
  */
 
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { PublishSearch, QueryAnswer, QueryRequest } from '../../wire/frames/queries.ts'
@@ -227,7 +228,7 @@ export class SingleMessageCall {
       if (count > 0) onProgress?.(moved)
     }
     if (left === 0) return moved
-    const problem = `a target queue is full: ${moved} messages were moved, and ${left} stay where they are`
+    const problem = `a target queue is full: ${counted(moved, 'message was', 'messages were')} moved, and ${left} stay where they are`
     throw new MeshError('QueueFull', problem, { outcome: moved > 0 ? 'applied' : 'not-applied', moved })
   }
 

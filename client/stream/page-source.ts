@@ -1,5 +1,6 @@
 /** Fetches a stream reader's messages, one page per query, from the node to which the client is connected. */
 
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import {
@@ -214,7 +215,7 @@ export function startOffsets(
   }
   const given = start.kind === 'after' ? start.position.offsets : start.offsets
   if (given.length > partitions.length || (start.kind === 'offset' && given.length < partitions.length)) {
-    const counts = `${partitions.length} partitions, and ${given.length} offsets are given`
+    const counts = `${counted(partitions.length, 'partition')}, and ${counted(given.length, 'offset is', 'offsets are')} given`
     throw new MeshError('Validation', `the stream '${stream}' has ${counts}`)
   }
   return partitions.map(({ next }, partition) => {

@@ -7,6 +7,7 @@
  */
 
 import type { Clock, LogIndex } from '../../raft/index.ts'
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { BackupCursor, BackupPart, Definitions, QueryRequest } from '../../wire/frames/queries.ts'
 import type { Access, User } from '../auth/access.ts'
@@ -139,7 +140,7 @@ export class BackupSource {
     // are left out of the backup.
     const lost = await this.#options.findLost(missing, pin.references, this.#stop.signal)
     if (missing.length > lost.indexes.size) {
-      const what = `this node lacks ${missing.length} log entries with messages, and fetches them from other nodes`
+      const what = `this node lacks ${counted(missing.length, 'log entry', 'log entries')} with messages, and fetches them from other nodes`
       throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
     }
     if (referred.length === 0) return this.#head(pin, undefined)

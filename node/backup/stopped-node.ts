@@ -5,7 +5,9 @@
  * committed them, and a client may have its confirmation. If they were not committed, applying them is like a late
  * commit.
  */
+
 import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark } from '../../raft/index.ts'
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
 import { isPublishKind } from '../../wire/frames/publish-header.ts'
@@ -114,7 +116,7 @@ async function chooseSegments(
     if (bytes === undefined) incomplete.add(name)
   const elsewhere = offloaded.filter(({ name, object }) => !object.isLost && (!files.has(name) || incomplete.has(name)))
   if (elsewhere.length > 0 && !acceptLoss) {
-    const what = `${elsewhere.length} segments are in the bucket, and missing or incomplete in ${dataDir}`
+    const what = `${counted(elsewhere.length, 'segment is', 'segments are')} in the bucket, and missing or incomplete in ${dataDir}`
     throw new MeshError('Precondition', `${what}: back up with --refer`)
   }
   return { included: including(() => true), refers: elsewhere.length > 0 }

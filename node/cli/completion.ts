@@ -3,7 +3,9 @@
  * call the hidden command `completion words`, which reads the command definitions, so an installed script never
  * becomes outdated.
  */
+
 import { type Argument, type Command, type Option, Argument as Positional } from 'commander'
+import { counted } from '../../wire/counted.ts'
 import { addSessionOptions, type SessionOptions, withClient } from './connect/connect.ts'
 import { example, printLine } from './io/output.ts'
 
@@ -135,7 +137,7 @@ async function topicsWith(typed: string, options: SessionOptions): Promise<Word[
 
 async function streamNames(options: SessionOptions): Promise<Word[]> {
   const streams = await withClient(options, (client) => client.admin.streams())
-  return streams.map(({ stream, messages }): Word => [stream, `${messages} messages`])
+  return streams.map(({ stream, messages }): Word => [stream, counted(messages, 'message')])
 }
 
 async function unlessLate(query: Promise<Word[]>): Promise<Word[]> {

@@ -9,7 +9,9 @@
  * A repair deletes nothing. Parts that are unusable are quarantined in the directory, under a name that contains the
  * time.
  */
+
 import { decodeMembership, type Entry, InvariantError } from '../../raft/index.ts'
+import { counted } from '../../wire/counted.ts'
 import { ensureDirectory } from './files/directories.ts'
 import { SegmentFiles } from './log/segment-files.ts'
 import {
@@ -321,7 +323,8 @@ async function accept(options: RepairOptions, identity: Identity, log: LogFindin
     await storage.clearDoubt(storage.doubt.number)
   }
   const bodies = (await options.missingBodies?.(storage)) ?? 0
-  if (bodies > 0) losses.push(`the bodies of ${bodies} stored messages, which are damaged or missing in the log`)
+  if (bodies > 0)
+    losses.push(`the bodies of ${counted(bodies, 'stored message')}, which are damaged or missing in the log`)
   await storage.close()
   if (isUseless) losses.push(...(await quarantineAll(options)))
   return { losses, ...(copy !== undefined && { checkpointCopy: copy }) }

@@ -191,6 +191,6 @@ it('the command line and the metrics name the objects that are missing, as in a 
     expect(metrics).toContain(`\nmeshmq_bucket_${line}\n`)
   expect([(await cli('check', '--accept-loss', key)).code, (await cli('check')).code]).toEqual([0, 0])
   expect((await cli('status')).stdout).toMatch(
-    /offloaded +48KiB, stored as .* in 3 objects.*accepted as lost +1 objects/s,
+    /offloaded +48KiB, stored as .* in 3 objects.*accepted as lost +1 object/s,
   )
 })

@@ -49,7 +49,7 @@ it('a restored stream has its messages and offsets, and refuses the positions of
     runCli(['restore', file, '--id', 'n1', '--cluster', `n1=${mesh.url('n1')}`, ...args])
   // The second queue is that for dead letters.
   expect((await restore('--data', path.join(folder, 'other'))).stdout).toContain(
-    '1 messages in 2 queues and 5 messages in 3 streams, as of',
+    '1 message in 2 queues and 5 messages in 3 streams, as of',
   )
   const report = JSON.parse((await restore('--data', mesh.dataDir('n1'), '--json')).stdout)
   expect(report).toMatchObject({ queues: 2, messages: 1, ...counts })

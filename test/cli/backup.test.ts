@@ -100,7 +100,7 @@ describe('a backup', () => {
     const former = readFileSync(at('nightly'))
     damageLog()
     const failed = await backup(at('nightly'), '--force')
-    expect([failed.code, failed.stderr]).toEqual([1, expect.stringContaining('lacks the messages of 1 log entries')])
+    expect([failed.code, failed.stderr]).toEqual([1, expect.stringContaining('lacks the messages of 1 log entry')])
     expect(readdirSync(folder)).toEqual(['nightly'])
     expect(readFileSync(at('nightly')).equals(former)).toBe(true)
   })
@@ -204,7 +204,7 @@ describe('a backup of a running node with a damaged log', () => {
 
   it('takes the rest with --accept-loss', async () => {
     const { code, stderr } = await backup(at('second'), '--accept-loss')
-    expect([code, stderr]).toEqual([0, expect.stringContaining('lacks the messages of 1 log entries')])
+    expect([code, stderr]).toEqual([0, expect.stringContaining('lacks the messages of 1 log entry')])
   })
 
   it('otherwise fails with advice that works', async () => {
@@ -241,10 +241,7 @@ describe('a backup with --data', () => {
     expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining(`${mesh.dataDir('n1')}/wal/`)])
     expect(readdirSync(folder)).toEqual([])
     const accepted = await rescue('--accept-loss')
-    expect([accepted.code, accepted.stderr]).toEqual([
-      0,
-      expect.stringContaining('lacks the messages of 1 log entries'),
-    ])
+    expect([accepted.code, accepted.stderr]).toEqual([0, expect.stringContaining('lacks the messages of 1 log entry')])
     const restored = await restore(at('rescued'), at('restored'))
     expect(JSON.parse(restored.stdout)).toMatchObject({ missingEntries: 1 })
   })

@@ -197,7 +197,7 @@ describe('meshmq pub and sub', () => {
       stdout: '{"moved":2}\n',
       stderr: '',
     })
-    expect((await mesh('dlq', 'redrive', '--yes', '--rate', '100')).stdout).toBe('moved 1 messages\n')
+    expect((await mesh('dlq', 'redrive', '--yes', '--rate', '100')).stdout).toBe('moved 1 message\n')
     expect((await mesh('dlq', 'ls')).stdout).toBe('no dead letters\n')
     expect(await statsOf('mails')).toMatchObject({ ready: 3 })
     await mesh('queue', 'declare', 'mails', 'retry=null')

@@ -99,7 +99,7 @@ describe('queue delete', () => {
   it.each(['n\n', '\n', ''])('keeps a queue with a message if the answer is %j', async (answer) => {
     await (await filled('orders', [])).send('a', { delayMs: 3_600_000 })
     const { code, stderr } = await onTerminal(answer, 'queue', 'delete', 'orders')
-    expect(stderr).toMatch(/Delete the queue 'orders' with its 1 messages\? \[y\/N\].*nothing was changed/s)
+    expect(stderr).toMatch(/Delete the queue 'orders' with its 1 message\? \[y\/N\].*nothing was changed/s)
     expect(code).toBe(1)
     expect(await statsOf('orders')).toMatchObject({ delayed: 1 })
   })
@@ -153,10 +153,10 @@ describe('dlq', () => {
     await rejectThree()
     expect(await mesh('dlq', 'redrive', '--yes')).toEqual({
       code: 0,
-      stdout: 'moved 1 messages\n',
+      stdout: 'moved 1 message\n',
       stderr: 'meshmq: 2 dead letters in other queues stay: choose them with --origin or --queue\n',
     })
-    expect((await mesh('dlq', 'redrive', '--yes', '--origin', 'own')).stdout).toBe('moved 1 messages\n')
+    expect((await mesh('dlq', 'redrive', '--yes', '--origin', 'own')).stdout).toBe('moved 1 message\n')
     expect(await statsOf('own')).toMatchObject({ ready: 1 })
     expect(await client.deadLetterCounts()).toMatchObject([{ deadLetterQueue: 'audit' }])
   })
@@ -177,8 +177,8 @@ describe('dlq', () => {
       { queue: 'mixed', deadLetterQueue: 'audit' },
     ])
     expect((await asTeam('dlq', 'show', '--raw')).stdout).toBe('from plainfrom mixed')
-    expect((await asTeam('dlq', 'redrive', '--yes')).stdout).toBe('moved 1 messages\n')
-    expect((await asTeam('dlq', 'redrive', '--yes', '--origin', 'mixed')).stdout).toBe('moved 1 messages\n')
+    expect((await asTeam('dlq', 'redrive', '--yes')).stdout).toBe('moved 1 message\n')
+    expect((await asTeam('dlq', 'redrive', '--yes', '--origin', 'mixed')).stdout).toBe('moved 1 message\n')
     expect(await client.deadLetterCounts()).toMatchObject([{ queue: 'own' }])
   })
 })

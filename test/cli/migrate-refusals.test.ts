@@ -35,10 +35,7 @@ it('never says "equal" while the source hides keys from its user', async () => {
   await expectRefusal(to, /2 more keys/, url, to, '--match', '*')
   for (const flag of ['--verify', '--replace']) {
     const { code, stdout } = await migrate(`${url}/0`, to, flag, '--match', 'mail.*')
-    expect([code, stdout]).toEqual([
-      0,
-      expect.stringContaining("verified 1 keys: the source's user cannot see 1 others"),
-    ])
+    expect([code, stdout]).toEqual([0, expect.stringContaining("verified 1 key: the source's user cannot see 1 other")])
     expect(stdout).not.toContain('equal')
   }
 })
@@ -50,7 +47,7 @@ it('never says "equal" while the destination hides keys from its user', async ()
   await from.set('mail.out', 1)
   expect((await migrate(from, url)).stdout).toContain('both sides are equal')
   await root.set('video.out', 1)
-  const error = /the destination has 1 more keys than its user can list/
+  const error = /the destination has 1 more key than its user can list/
   for (const flags of [[], ['--match', '*.out']])
     expect(await migrate(from, url, '--verify', ...flags)).toMatchObject({
       code: 1,
@@ -59,7 +56,7 @@ it('never says "equal" while the destination hides keys from its user', async ()
   await expectRefusal(root, error, from, url)
   for (const flag of ['--verify', '--replace']) {
     const { code, stdout } = await migrate(from, url, flag, '--match', 'mail.*')
-    expect([code, stdout]).toEqual([0, expect.stringContaining("1 keys: the destination's user cannot see 1 others")])
+    expect([code, stdout]).toEqual([0, expect.stringContaining("1 key: the destination's user cannot see 1 other")])
     expect(stdout).not.toContain('equal')
   }
 })
@@ -69,7 +66,7 @@ it('does not delete a key that the source denies to its user, although the patte
   await allow({ read: ['#'] }, { read: ['mail.private'] })
   for (const side of [root, to]) await send(side, 'SET mail.out 1', 'SET mail.private 1')
   await expectRefusal(to, /the source .* "mail.private": NOPERM/, url, to, '--match', 'mail.*')
-  expect((await migrate(url, to, '--verify')).stderr).toContain('1 more keys')
+  expect((await migrate(url, to, '--verify')).stderr).toContain('1 more key')
 })
 
 it("finds each permission that the destination's user lacks", async () => {

@@ -67,7 +67,7 @@ it('refuses a destination with selected keys, and a dry run writes nothing', asy
     const { code, stderr } = await migrate(from, to, ...flags)
     expect([code, stderr]).toEqual([
       1,
-      expect.stringMatching(/already has 1 selected keys, such as "theirs".*--replace/),
+      expect.stringMatching(/already has 1 selected key, such as "theirs".*--replace/),
     ])
   }
   expect(await migrate(from, to, '--dry-run', '--replace')).toMatchObject({ code: 0 })
@@ -82,13 +82,13 @@ it('--replace spares the queues of other protocols', async () => {
   await queue.send('important')
   await from.set('ours', 1)
   const warnings = async (...flags: string[]) => (await migrate(from, to, '--dry-run', ...flags)).stdout
-  expect(await warnings()).toContain('--replace keeps 1 queues and streams of other protocols')
-  expect(await warnings('--replace', '--match', '*s')).toMatch(/keeps 1 queues .* other protocols, such as "invoices"/)
+  expect(await warnings()).toContain('--replace keeps 1 queue or stream of another protocol')
+  expect(await warnings('--replace', '--match', '*s')).toMatch(/keeps 1 queue .* another protocol, such as "invoices"/)
   expect(await warnings('--replace', '--match', 'o*')).not.toContain('other protocols')
   await migrate(from, to, '--replace', '--match', '*s')
   const { stdout, stderr } = await migrate(from, to, '--replace')
   expect(stdout).toContain('"invoices": it is missing at the source')
-  expect(stderr).toMatch(/1 keys differ: .* other protocols/)
+  expect(stderr).toMatch(/1 key differs: .* other protocols/)
   expect(stderr).not.toContain('--replace')
   await from.rpush('invoices', 'a', 'b')
   for (const flags of [['--dry-run'], []])
@@ -273,7 +273,7 @@ it("refuses to copy all keys for a user who cannot see some of the source's", as
   await to.rpush('celery', 'older job')
   const url = urlOf(from).replace('//', `//ann:${'b'.repeat(32)}@`)
   const refused = await migrate(url, to, '--replace')
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('1 more keys') })
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('1 more key') })
   expect(refused.stdout).not.toContain('left behind')
   expect(await migrate(url, to, '--match', 'own.*')).toMatchObject({ code: 0 })
   expect((await to.keys('*')).sort()).toEqual(['celery', 'own.a'])
@@ -364,7 +364,7 @@ it('warns of a stream on disk that has too many pending entries for a script', a
   const { code, report } = await migrate(from, to, '--dry-run', '--json')
   expect([code, report.check.warnings]).toEqual([
     0,
-    [expect.stringMatching(/^scripts cannot use 1 streams, such as "large", .* 10000 pending entries/)],
+    [expect.stringMatching(/^scripts cannot use 1 stream, such as "large", .* 10000 pending entries/)],
   ])
 })
 
@@ -374,7 +374,7 @@ it('reports pending entries whose messages were deleted, and copies the others',
   await from.xdel('s', '1-1')
   expect(await migrate(from, to)).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('1 pending entries are not'),
+    stdout: expect.stringContaining('1 pending entry is not'),
   })
   expect(await to.xpending('s', 'g')).toEqual([1, '1-2', '1-2', [['c', '1']]])
 })

@@ -103,7 +103,7 @@ it('meshmq queue move moves messages to another queue, after a confirmation', as
     code: 2,
     stderr: expect.stringContaining('--yes'),
   })
-  expect((await mesh('queue', 'move', 'late', 'parking', '--yes', '--max', '1')).stdout).toBe('moved 1 messages\n')
+  expect((await mesh('queue', 'move', 'late', 'parking', '--yes', '--max', '1')).stdout).toBe('moved 1 message\n')
   expect((await mesh('queue', 'move', 'late', 'parking', '--yes', '--json')).stdout).toBe('{"moved":2}\n')
   expect(await client.queue('parking').stats({ consistent: true })).toMatchObject({ ready: 3 })
   expect((await mesh('queue', 'move', 'parking', 'nowhere', '--yes')).stderr).toContain("there is no queue 'nowhere'")

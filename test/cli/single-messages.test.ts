@@ -64,7 +64,7 @@ describe('meshmq message', () => {
     await eventually(async () => (await statsOf('changed')).ready === 1, { what: 'the message is ready' })
     expect(await mesh('message', 'rm', 'changed', '--dedup-id', 'first', 'second')).toEqual({
       code: 1,
-      stdout: 'removed 1 messages\n',
+      stdout: 'removed 1 message\n',
       stderr: "meshmq: NotFound: the queue 'changed' has no message first\n",
     })
     expect(await statsOf('changed')).toMatchObject({ ready: 1, delayed: 0 })

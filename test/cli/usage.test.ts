@@ -72,7 +72,7 @@ it('a publisher sees a subscriber’s backlog without its name, and does not pay
   expect(await dead.purgeDeadLetters()).toBe(0)
   await expect(dead.purgeDeadLetters({ origin: 'reports.feed' })).rejects.toMatchObject({ code: 'Forbidden' })
   expect((await reports.cli('dlq purge')).stderr).toContain('--yes')
-  expect(await reports.cli('dlq purge --yes')).toMatchObject({ code: 0, stdout: 'deleted 1 dead letters\n' })
+  expect(await reports.cli('dlq purge --yes')).toMatchObject({ code: 0, stdout: 'deleted 1 dead letter\n' })
   expect(await namesOf(reports.client)).toEqual([])
 })
 

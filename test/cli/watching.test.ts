@@ -105,9 +105,9 @@ it('meshmq top shows the longest queues first, and sorts by --sort', async () =>
 describe('meshmq check', () => {
   it.each<[string, number, RegExp]>([
     ['health', 0, /^OK: n1 leads/],
-    ['quorum', 0, /^OK: 1 of 1 voters run/],
+    ['quorum', 0, /^OK: 1 of 1 voter runs/],
     ['quorum --spare 1', 1, /^WARNING: /],
-    ['queue jobs', 0, /^OK: 1 messages wait in 'jobs'.* \| ready=1;10000;100000 consumers=0\n$/],
+    ['queue jobs', 0, /^OK: 1 message waits in 'jobs'.* \| ready=1;10000;100000 consumers=0\n$/],
     ['queue jobs --warning 1', 1, /^WARNING: /],
     ['queue jobs --warning 1 --critical 1', 2, /^CRITICAL: /],
     ['queue jobs --consumers 1', 2, /^CRITICAL: .* 0 consumers/],

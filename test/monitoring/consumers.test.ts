@@ -174,20 +174,20 @@ it('check lag, the listings and the metrics keep a group whose stream moves into
 it('check queue counts a worker that holds a message, and one that keeps popping', async () => {
   const [held, popping] = [await withQueue(), await withQueue()]
   await queueAt(held.sqs(), held.name).receive({ VisibilityTimeout: 3_600 })
-  expect(await check(held, 'queue', held.name, '--consumers', '1')).toMatch(/^OK: .* 1 consumers/)
+  expect(await check(held, 'queue', held.name, '--consumers', '1')).toMatch(/^OK: .* 1 consumer/)
   const [redis, queue] = [popping.redis(), popping.name]
   await eventually(async () => {
     await redis.lmove(queue, queue, 'LEFT', 'RIGHT')
     return (await popping.root.admin.history({ queue })).some(({ delivered }) => delivered > 0)
   })
-  expect(await check(popping, 'queue', queue, '--consumers', '1')).toMatch(/^OK: .* 1 consumers/)
+  expect(await check(popping, 'queue', queue, '--consumers', '1')).toMatch(/^OK: .* 1 consumer/)
 })
 
 it('check queue --missing-ok accepts a drained Redis list, and still checks one with elements', async () => {
   const scene = sceneOf('owner')
   const checkList = () => check(scene, 'queue', scene.name, '--consumers', '1', '--missing-ok')
   await scene.redis().lpush(scene.name, 'task')
-  expect(await checkList()).toMatch(/^CRITICAL: 1 messages wait/)
+  expect(await checkList()).toMatch(/^CRITICAL: 1 message waits/)
   await scene.redis().rpop(scene.name)
   await eventually(async () => (await checkList()).startsWith('OK: there is no queue'))
 })

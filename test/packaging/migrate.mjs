@@ -22,7 +22,7 @@ socket.destroy()
 
 const urls = nodes.map(({ adapterPorts }) => `redis://127.0.0.1:${adapterPorts.redis}`)
 const { stdout } = await promisify(execFile)('node_modules/.bin/meshmq', ['migrate', ...urls])
-assert.match(stdout, /verified 1 keys: both sides are equal/)
+assert.match(stdout, /verified 1 key: both sides are equal/)
 await Promise.all(nodes.map((node) => node.stop()))
 rmSync(folder, { recursive: true })
 console.log('done')

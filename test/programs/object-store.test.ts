@@ -68,7 +68,7 @@ it('every protocol reads an evicted stream, and a second restore outlives the or
   await eventually(() => consumed.length >= bodies.length)
   await subscription.close()
   expect(consumed).toEqual(bodies)
-  expect((await cli('bucket', 'check', '--full')).stdout).toMatch(/^([1-9]) of \1 objects are intact/)
+  expect((await cli('bucket', 'check', '--full')).stdout).toMatch(/^([1-9]) of \1 objects? (is|are) intact/)
 
   const file = path.join(testFolder(), 'backup')
   expect((await cli('backup', file, '--refer')).stdout).toMatch(

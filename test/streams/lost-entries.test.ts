@@ -47,7 +47,7 @@ it('A tail entry is not lost while a member is down that may have it', async () 
   holder.crash()
   for (const node of [leader, other]) corruptInLog(node, cluster.confirmed[1]!)
   await expect(cluster.gapsAt(leader)).rejects.toMatchObject({ code: 'Overloaded' })
-  await expect(backupAt(cluster, leader)).rejects.toThrow('lacks 1 log entries')
+  await expect(backupAt(cluster, leader)).rejects.toThrow('lacks 1 log entry')
   await cluster.restart()
   expect(await cluster.gapsAt(leader)).toEqual([])
 })
@@ -70,7 +70,7 @@ it('A lost entry of a queue still fails a backup', async () => {
   const cluster = await withTails(1)
   corruptInLog(cluster.leader, 'message of a queue')
   await cluster.until(() => cluster.leader.core!.checkpointing.status.missingBodies > 0)
-  await expect(backupAt(cluster, cluster.leader)).rejects.toThrow('lacks 1 log entries')
+  await expect(backupAt(cluster, cluster.leader)).rejects.toThrow('lacks 1 log entry')
 })
 
 it('A tail entry that the only member has lost blocks no new member', async () => {

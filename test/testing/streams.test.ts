@@ -183,7 +183,7 @@ describe('a stream', () => {
       [() => readAll({}, missing), 'NotFound', /no stream/],
       [() => readAll({ from: 'latest' as never }), 'Validation', /from must be/],
       [() => readAll({ from: { offset: 1 } }), 'Validation', /beyond the end/],
-      [() => readAll({ from: { offset: [0, 0] } }), 'Validation', /1 partitions, and 2 offsets/],
+      [() => readAll({ from: { offset: [0, 0] } }), 'Validation', /1 partition, and 2 offsets/],
       [() => readAll({ from: { after: 'seven' } }), 'Validation', /position/],
     ]
     for (const [call, code, message] of calls) {

@@ -1,12 +1,13 @@
 /** Formats numbers, times and values for the page. */
+import { counted } from '../../../wire/counted.ts'
 import type { Json } from '../../history.ts'
 
 export function count(value: number): string {
   return value.toLocaleString('en-US', { maximumFractionDigits: 2 })
 }
 
-export function plural(value: number, one: string, many = `${one}s`): string {
-  return `${count(value)} ${value === 1 ? one : many}`
+export function plural(value: number, one: string, many?: string): string {
+  return counted(value, one, many, count)
 }
 
 /** Formats a duration, rounded to its significant digits. */

@@ -6,8 +6,8 @@ import type { Registry } from 'prom-client'
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
 import { LINKS_MAX, type LinkStats, linkStatsOf } from '../../../wire/model/links/link.ts'
 import { systemClock } from '../../base/clock.ts'
-import { addCounters, addGauges, type Sample } from './series.ts'
 import type { LinkSource } from '../source.ts'
+import { addCounters, addGauges, type Sample } from './series.ts'
 
 /**
  * The time limit for reading the stored records of links during a scrape. Records that take longer, for example because

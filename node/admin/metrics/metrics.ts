@@ -16,16 +16,7 @@ import { systemClock } from '../../base/clock.ts'
 import { snakeCase } from '../../base/option-names.ts'
 import { nextTurn } from '../../base/time-slice.ts'
 import type { Totals } from '../../machine/index.ts'
-import { addBucket } from './bucket.ts'
-import { addBullmq } from './bullmq.ts'
-import { addLinks } from './link.ts'
 import { LoopStall } from '../loop-stall.ts'
-import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process.ts'
-import { addQueues, QUEUE_SERIES_MAX } from './queue.ts'
-import { addFailingScripts, addRedisUsage } from './redis.ts'
-import { addRequests } from './request.ts'
-import { addResults } from './result.ts'
-import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type {
   BroadcastMetrics,
   MetricsSnapshot,
@@ -34,6 +25,15 @@ import type {
   StorageMetrics,
   TrafficMetrics,
 } from '../source.ts'
+import { addBucket } from './bucket.ts'
+import { addBullmq } from './bullmq.ts'
+import { addLinks } from './link.ts'
+import { addLoopDelays, addProcess, type DescriptorStats, LoopUtilization } from './process.ts'
+import { addQueues, QUEUE_SERIES_MAX } from './queue.ts'
+import { addFailingScripts, addRedisUsage } from './redis.ts'
+import { addRequests } from './request.ts'
+import { addResults } from './result.ts'
+import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import { addStreamPages, addStreams } from './stream.ts'
 
 /** Histogram buckets for log syncs, in seconds. They range from a fast NVMe drive to a failing one. */

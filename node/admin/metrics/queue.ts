@@ -5,8 +5,8 @@
 import type { Registry } from 'prom-client'
 import { systemClock } from '../../base/clock.ts'
 import { inSlices, nextTurn } from '../../base/time-slice.ts'
-import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { QueueMetrics, StateMetrics } from '../source.ts'
+import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 
 /** How many queues, and how many streams, get their own series unless the option `queueSeriesMax` is set. */
 export const QUEUE_SERIES_MAX = 1_000

@@ -2,8 +2,8 @@
 import type { Registry } from 'prom-client'
 import { limits } from '../../../wire/limits.ts'
 import { omissions } from '../../../wire/model/job.ts'
-import { addCounter, addCounters, addGauge } from './series.ts'
 import type { ResultMetrics } from '../source.ts'
+import { addCounter, addCounters, addGauge } from './series.ts'
 
 export function addResults(registry: Registry, { count, bytes, stored, evicted, omitted }: ResultMetrics): void {
   addGauge(registry, 'meshmq_results', 'Results of jobs that all queues keep', count)

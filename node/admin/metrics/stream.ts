@@ -6,8 +6,8 @@ import type { Registry } from 'prom-client'
 import { limits } from '../../../wire/limits.ts'
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn, runInSlices } from '../../base/time-slice.ts'
-import { addCounter, addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { ConsumerGroupMetrics, GroupMetrics, StorageMetrics, StreamMetrics, StreamsMetrics } from '../source.ts'
+import { addCounter, addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 
 type AnyGroup = GroupMetrics | ConsumerGroupMetrics
 type Field = Exclude<keyof StreamMetrics, 'name' | 'keys' | 'usage'>

@@ -2,6 +2,7 @@
  * Formats the output of `meshmq backup` and `meshmq restore` about the data that a backup lacks, and about the bucket
  * objects that it depends on.
  */
+import { counted } from '../../../wire/counted.ts'
 import type { BackupVerification, BucketReference, MissingMessages } from '../../index.ts'
 
 /** The most ranges of offsets that are printed for one stream. */
@@ -25,9 +26,9 @@ export function describeLosses(losses: Losses): string[] {
   return [
     isLogCut && 'the backup ends where the log of its node is damaged, and lacks all later messages and changes',
     missingPages && `the backup lacks the messages in ${missingPages} pages of streams, which are damaged or missing`,
-    lostMessages && `the backup lacks ${lostMessages} messages of streams, which were damaged in the log`,
+    lostMessages && `the backup lacks ${counted(lostMessages, 'message')} of streams, which were damaged in the log`,
     missingEntries &&
-      `the backup lacks the messages of ${missingEntries} log entries, which are damaged on the disk of its node`,
+      `the backup lacks the messages of ${counted(missingEntries, 'log entry', 'log entries')}, which are damaged on the disk of its node`,
     ...Array.from(byStream, ([stream, ranges]) => `stream '${stream}' lacks ${describeRanges(ranges)}`),
   ].filter((each) => typeof each === 'string')
 }
@@ -43,7 +44,7 @@ function describeRanges(ranges: readonly MissingMessages[]): string {
 }
 
 export function describeReference({ objects, url, validUntil, isChecked }: BucketReference, losses: Losses): string {
-  const [what, date] = [`the backup refers to ${objects} objects in ${url}`, validUntil.toISOString()]
+  const [what, date] = [`the backup refers to ${counted(objects, 'object')} in ${url}`, validUntil.toISOString()]
   const isPast = validUntil.getTime() <= Date.now()
   if (!isChecked) return `${what}, which were not checked, and ${isPast ? 'expired' : 'expires'} at ${date}`
   const exception = describeLosses(losses).length > 0 ? ', apart from the messages that it lacks' : ''

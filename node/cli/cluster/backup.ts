@@ -1,7 +1,9 @@
 /** `meshmq backup` writes a whole cluster to one file or object, and verifies it on the way. */
+
 import { sep } from 'node:path'
 import { type Command, Option } from 'commander'
 import type { Client } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { errorText } from '../../../wire/error-text.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { expandHome } from '../../base/text-file.ts'
@@ -177,7 +179,8 @@ async function printReport(
     ...(!isStateVerified && { isStateVerified }),
     ...(notDeleted.length > 0 && { notDeleted }),
   }
-  const inStreams = streams === undefined ? '' : `, including ${streamMessages} messages in ${streams} streams`
+  const inStreams =
+    streams === undefined ? '' : `, including ${counted(streamMessages ?? 0, 'message')} in ${counted(streams, 'stream')}`
   if (!out.isStdout) await (json ? printJson(report) : printLine(`${file}: ${bytes} bytes${inStreams}`))
   else if (json) process.stderr.write(`${JSON.stringify(report)}\n`)
   if (refersTo === undefined) return

@@ -1,5 +1,7 @@
 /** `meshmq bucket`: sets, shows and checks the bucket to which streams offload their segments. */
+
 import { type Command, Option } from 'commander'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import {
   type BucketCheck,
@@ -82,7 +84,7 @@ async function setBucket(url: string, options: Flags): Promise<void> {
   )
   if (missing === undefined) return
   await printFaults(missing.faults)
-  await printLine(`the bucket is set, but lacks ${missing.count} objects: ${REPAIR_ADVICE}`)
+  await printLine(`the bucket is set, but lacks ${counted(missing.count, 'object')}: ${REPAIR_ADVICE}`)
 }
 
 async function showStatus(options: Flags): Promise<void> {
@@ -93,12 +95,12 @@ async function showStatus(options: Flags): Promise<void> {
   const fields = {
     folder: status.folder,
     'delete after': formatDuration(status.deleteAfterMs),
-    offloaded: `${approximateSize(status.offloadedBytes)}, stored as ${approximateSize(objectBytes)} in ${objects} objects`,
+    offloaded: `${approximateSize(status.offloadedBytes)}, stored as ${approximateSize(objectBytes)} in ${counted(objects, 'object')}`,
     waiting: approximateSize(status.waitingBytes),
-    'to be deleted': `${approximateSize(deletionBytes)} in ${deletions} objects`,
+    'to be deleted': `${approximateSize(deletionBytes)} in ${counted(deletions, 'object')}`,
     ...(borrowers && { 'deletions wait for': `the copying into ${borrowers.join(', ')}` }),
-    ...(borrowed > 0 && { 'to be copied': `${borrowed} objects` }),
-    ...(lost > 0 && { 'accepted as lost': `${lost} objects` }),
+    ...(borrowed > 0 && { 'to be copied': counted(borrowed, 'object') }),
+    ...(lost > 0 && { 'accepted as lost': counted(lost, 'object') }),
   }
   await printTable(['BUCKET', status.url], Object.entries(fields), ['BUCKET'])
   await printLine('')
@@ -126,7 +128,10 @@ async function checkBucket(options: Flags): Promise<void> {
   )
   await (json ? printJson(check) : printCheck(check, full === true))
   if (check.faulty === 0) return
-  throw new MeshError('Precondition', `${check.faulty} objects are missing, damaged or unreadable: ${REPAIR_ADVICE}`)
+  throw new MeshError(
+    'Precondition',
+    `${counted(check.faulty, 'object is', 'objects are')} missing, damaged or unreadable: ${REPAIR_ADVICE}`,
+  )
 }
 
 async function printFaults(faults: readonly BucketFault[]): Promise<void> {
@@ -138,10 +143,15 @@ async function printCheck(check: BucketCheck, isFull: boolean): Promise<void> {
   const { objects, faulty, lost, borrowed, orphans, orphanBytes, deletedOrphans } = check
   await printFaults(check.faults)
   const extent = isFull ? '' : ' at their beginning and end; --full also reads the rest'
-  await printLine(`${objects - faulty} of ${objects} objects are intact${extent}`)
-  if (lost > 0) await printLine(`${lost} further objects are missing or damaged, and their loss was accepted`)
+  await printLine(`${objects - faulty} of ${counted(objects, 'object is', 'objects are')} intact${extent}`)
+  if (lost > 0)
+    await printLine(
+      `${counted(lost, 'further object is', 'further objects are')} missing or damaged, and their loss was accepted`,
+    )
   if (borrowed > 0)
-    await printLine(`${borrowed} objects are still to be copied, so keep the folder of the original cluster`)
+    await printLine(
+      `${counted(borrowed, 'object is', 'objects are')} still to be copied, so keep the folder of the original cluster`,
+    )
   if (orphans > 0)
     await printLine(`${orphans} orphans with ${approximateSize(orphanBytes)}, of which ${deletedOrphans} were deleted`)
 }

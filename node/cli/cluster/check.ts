@@ -8,6 +8,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueRow } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { failingScriptText } from '../../../wire/model/management/problems.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
@@ -202,7 +203,7 @@ function problemsOf({ diskFull, doubt, installing, leader, missingBodies }: Node
     ...(doubt === 0 ? [] : ['is in doubt']),
     ...(installing === undefined ? [] : ['is installing a checkpoint']),
     ...(leader === undefined ? ['knows no leader'] : []),
-    ...(missingBodies === 0 ? [] : [`lacks messages of ${missingBodies} log entries`]),
+    ...(missingBodies === 0 ? [] : [`lacks messages of ${counted(missingBodies, 'log entry', 'log entries')}`]),
   ]
 }
 
@@ -219,7 +220,7 @@ export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   // A single node is no cluster that has lost its redundancy.
   const wanted = wantedSpare ?? Number(view.members.filter(({ role }) => role !== 'none').length > 1)
   const perfData = { voters: [running, '', majority] }
-  const text = `${running} of ${voters.length} voters run`
+  const text = `${running} of ${counted(voters.length, 'voter runs', 'voters run')}`
   if (view.seen.leader === undefined || spare < 0)
     return { state: 2, text: `${text}, and no leader can be relied on`, perfData }
   return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, perfData }
@@ -239,7 +240,7 @@ async function checkQueue(name: string, options: Thresholds & { readonly consume
   })
   const hasTooFewConsumers = consumers < options.consumers
   const state = hasTooFewConsumers ? 2 : Math.max(stateOf(ready, options), Number(paused))
-  const text = `${ready} messages wait in '${name}', which has ${consumers} consumers${paused ? ' and is paused' : ''}`
+  const text = `${counted(ready, 'message waits', 'messages wait')} in '${name}', which has ${counted(consumers, 'consumer')}${paused ? ' and is paused' : ''}`
   const { warning, critical } = options
   return { state: state as State, text, perfData: { ready: [ready, warning, critical], consumers: [consumers] } }
 }

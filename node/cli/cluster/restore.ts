@@ -1,6 +1,8 @@
 /** `meshmq restore` creates a member of a new cluster from a backup, or only verifies the backup. */
+
 import { createReadStream } from 'node:fs'
 import type { Command } from 'commander'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { shellWord } from '../../base/shell-word.ts'
 import { expandHome } from '../../base/text-file.ts'
@@ -80,7 +82,10 @@ async function restoreMember(file: Source, { id, cluster, data, json }: RestoreO
       )
   }
   if (json) return printJson(report)
-  const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
-  await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)
+  const inStreams =
+    streams === undefined ? '' : ` and ${counted(streamMessages ?? 0, 'message')} in ${counted(streams, 'stream')}`
+  await printLine(
+    `${data}: ${counted(messages, 'message')} in ${counted(queues, 'queue')}${inStreams}, as of ${madeAt.toISOString()}`,
+  )
   await printLine(`Start the member with: meshmq start --id ${id} --data ${shellWord(data)} --listen … --cluster …`)
 }

@@ -2,9 +2,11 @@
  * `meshmq pub`, `meshmq queue send` and `meshmq stream append`: publish messages, and print the result once a majority
  * has them on disk.
  */
+
 import { addAbortSignal } from 'node:stream'
 import { type Command, Option } from 'commander'
 import type { AppendAck, Client, PubAck, PublishOptions } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
@@ -277,11 +279,11 @@ async function publishEach(
   } catch (error) {
     await unconfirmed.settled().catch(() => {})
     if (stop.aborted) {
-      printNote(`stopped after ${published} published messages`)
+      printNote(`stopped after ${counted(published, 'published message')}`)
       throw stop.reason
     }
     if (published === 0 || !(error instanceof MeshError)) throw error
-    const message = `${error.message}; ${published} messages were published before`
+    const message = `${error.message}; ${counted(published, 'message was', 'messages were')} published before`
     throw new MeshError(error.code, message, { outcome: error.outcome, cause: error })
   }
   return { published, last }
@@ -320,7 +322,7 @@ async function printResult(result: Published, { count, lines, json }: PublishCom
   const { id: lastId, partition, offset, replaced } = last ?? {}
   if (json) return printJson({ published, lastId, partition, offset, replaced })
   const place = offset === undefined ? '' : ` at ${partition}:${offset}`
-  if (count > 1 || lines) await printLine(`published ${published} messages`)
+  if (count > 1 || lines) await printLine(`published ${counted(published, 'message')}`)
   else if (replaced !== undefined) await printLine(`published ${lastId} in place of ${replaced}`)
   else await printLine(published === 0 ? `published before as ${lastId}${place}` : `published ${lastId}${place}`)
 }

@@ -1,4 +1,5 @@
 /** Decides before any write whether the copy would succeed, and finds what would behave differently afterwards. */
+import { counted } from '../../../wire/counted.ts'
 import { limits as fixedLimits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { isSizeQuota } from '../../../wire/model/quotas.ts'
@@ -96,26 +97,28 @@ export async function check(
       'the source is a replica that has lost its master, so it may be outdated: give the address of the master',
     )
   if (present.counts.keys > 0 && mode !== 'resume') {
-    const keys = `${present.counts.keys} selected keys, such as ${present.examples.join(', ')}`
+    const keys = `${counted(present.counts.keys, 'selected key')}, such as ${present.examples.join(', ')}`
     if (mode === 'replace') warnings.push(`--replace deletes the destination's ${keys}`)
     else problems.push(`the destination already has ${keys}: select others, or give --replace to delete them`)
   }
   if (present.shared.length > 0) {
-    const objects = `${present.shared.length} queues and streams of other protocols, such as ${present.shared[0]}`
+    const objects = `${counted(present.shared.length, 'queue or stream of another protocol', 'queues and streams of other protocols')}, such as ${present.shared[0]}`
     warnings.push(`--replace keeps ${objects}, and the verification reports them as differences`)
   }
   if (counts.uncopyable > 0)
     problems.push(
-      `${counts.uncopyable} keys cannot be copied: ${selected.problems.join('; ')}. Leave them out with --match`,
+      `${counted(counts.uncopyable, 'key')} cannot be copied: ${selected.problems.join('; ')}. Leave them out with --match`,
     )
   const lacksFieldTtls = counts.expiringFields > 0 && !(await retrying(() => destination.hasFieldTtls()))
   if (lacksFieldTtls)
     problems.push(`${counts.expiringFields} fields of hashes have a TTL, which ${destination.product} does not support`)
   if (counts.deletedPending > 0)
-    warnings.push(`${counts.deletedPending} pending entries are not copied, since their messages were deleted`)
+    warnings.push(
+      `${counted(counts.deletedPending, 'pending entry is', 'pending entries are')} not copied, since their messages were deleted`,
+    )
   if (destination.isMeshmq && selected.unconvertible.length > 0)
     warnings.push(
-      `scripts cannot use ${selected.unconvertible.length} streams, such as ${selected.unconvertible[0]}, while they have more than ${fixedLimits.convertedPendingMax} pending entries: if they need to, run 'meshmq redis set-prefixes' before the copy`,
+      `scripts cannot use ${counted(selected.unconvertible.length, 'stream')}, such as ${selected.unconvertible[0]}, while they have more than ${fixedLimits.convertedPendingMax} pending entries: if they need to, run 'meshmq redis set-prefixes' before the copy`,
     )
   if (destination.info.role === 'slave') problems.push('the destination is a replica: give the address of its master')
   else {
@@ -189,7 +192,7 @@ export function withheldWarnings({ source, match }: Migration): string[] {
   const total = selected.reduce((sum, { count }) => sum + count, 0)
   const examples = selected.slice(0, 3).map(({ key }) => key)
   return [
-    `${total} messages are left behind, since consumers of other protocols hold them, or they are delayed (in ${selected.length} lists, such as ${examples.join(', ')}): stop these consumers, or wait until the messages are due`,
+    `${counted(total, 'message is', 'messages are')} left behind, since consumers of other protocols hold them, or they are delayed (in ${selected.length} lists, such as ${examples.join(', ')}): stop these consumers, or wait until the messages are due`,
   ]
 }
 
@@ -205,7 +208,9 @@ function evictionWarnings({ source, destination }: Migration): string[] {
   if (evicts(destination)) return [`the destination may evict the copied keys (${destination.info.maxmemory_policy})`]
   const { maxmemory_policy: policy, evicted_keys: evicted = '0' } = source.info
   if (!destination.isMeshmq || !(evicts(source) || evicted !== '0')) return []
-  return [`the source uses eviction (${policy}, ${evicted} keys so far), and meshmq never evicts: keep caches in Redis`]
+  return [
+    `the source uses eviction (${policy}, ${counted(Number(evicted), 'key')} so far), and meshmq never evicts: keep caches in Redis`,
+  ]
 }
 
 async function missingCommandsOf({ source, destination }: Migration): Promise<string[]> {

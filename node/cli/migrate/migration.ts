@@ -2,6 +2,7 @@
  * Runs `meshmq migrate`: the check, the copy and the verification. The command is an ordinary Redis client of both
  * sides, so it works in either direction, and on hosted services that allow no replication.
  */
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { check, databaseProblem, withheldWarnings } from './check.ts'
 import { retrying } from './connection.ts'
@@ -120,7 +121,7 @@ async function verifyPhase({ migration, options, report, marker, isResumed }: Ru
       ': the destination has as many queues and streams of other protocols, which the copy keeps. To leave them out of the comparison, use --verify with --match'
     throw new MeshError(
       'Conflict',
-      `${verification.differences} keys differ${cause}${verification.differences === kept ? keptAdvice : advice}`,
+      `${counted(verification.differences, 'key differs', 'keys differ')}${cause}${verification.differences === kept ? keptAdvice : advice}`,
     )
   }
   if (verification.keys === 0)

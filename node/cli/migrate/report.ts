@@ -1,4 +1,5 @@
 /** Prints the progress and the results of a migration: as lines of text, or as one JSON object at the end. */
+import { counted } from '../../../wire/counted.ts'
 import { printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { Progress } from '../io/progress.ts'
 import { approximateSize } from '../io/size.ts'
@@ -48,7 +49,7 @@ export class Report {
 
   copied(keys: number, resumed: boolean): Promise<void> {
     this.#results.copy = { keys, resumed }
-    return this.#say(`copied ${keys} keys`)
+    return this.#say(`copied ${counted(keys, 'key')}`)
   }
 
   async compared(verification: Verification): Promise<void> {
@@ -63,9 +64,11 @@ export class Report {
   verified(): Promise<void> {
     const { keys, hiddenKeys: source, hiddenDestinationKeys: destination } = this.#results.verification!
     const limits = Object.entries({ source, destination }).flatMap(([side, count]) =>
-      count === undefined ? [] : `the ${side}'s user cannot see ${count} others, which were not compared`,
+      count === undefined
+        ? []
+        : `the ${side}'s user cannot see ${counted(count, 'other, which was', 'others, which were')} not compared`,
     )
-    return this.#say(`verified ${keys} keys: ${limits.join('; ') || 'both sides are equal'}`)
+    return this.#say(`verified ${counted(keys, 'key')}: ${limits.join('; ') || 'both sides are equal'}`)
   }
 
   warn(warning: string): Promise<void> {
@@ -98,16 +101,18 @@ export async function withProgress<Value>(
   work: (onProgress: (keys: number) => void) => Promise<Value>,
 ): Promise<Value> {
   const progress = new Progress((done, perSecond) => {
-    if (!total) return `${step}: ${done} keys, ${perSecond}/s`
+    if (!total) return `${step}: ${counted(done, 'key')}, ${perSecond}/s`
     const bar = '#'.repeat(Math.floor(BAR_WIDTH * Math.min(1, done / total))).padEnd(BAR_WIDTH, '.')
-    return `${step} [${bar}] ${done} of ${total} keys, ${perSecond}/s`
+    return `${step} [${bar}] ${done} of ${counted(total, 'key')}, ${perSecond}/s`
   })
   return work((keys) => progress.update(keys)).finally(() => progress.end())
 }
 
 async function printCheck({ keys, bytes, types, frameworks, callsPerSecond, limits, heapMiB, warnings }: Check) {
   const byType = Object.entries(types).map(([type, count]) => `${count} ${type}`)
-  await printLine(`selected: ${keys} keys with ${approximateSize(bytes)}${keys > 0 ? ` (${byType.join(', ')})` : ''}`)
+  await printLine(
+    `selected: ${counted(keys, 'key')} with ${approximateSize(bytes)}${keys > 0 ? ` (${byType.join(', ')})` : ''}`,
+  )
   if (frameworks.length > 0) await printLine(`frameworks: ${frameworks.join(', ')}`)
   if (callsPerSecond !== undefined) await printLine(`calls: ${callsPerSecond} a second since the source has started`)
   if (limits.length > 0) {

@@ -1,4 +1,5 @@
 /** Finds the keys that meshmq's SCAN hides from the user of either side. Neither the copy nor the comparison would miss them. */
+import { counted } from '../../../wire/counted.ts'
 import { retrying } from './connection.ts'
 import { refusalOf } from './probes.ts'
 import { bytesOfText } from './resp.ts'
@@ -41,7 +42,7 @@ async function hiddenAt(migration: Migration, side: HiddenKeys['side']): Promise
     isSelected ||= (await retrying(() => refusalOf(connection, [['EXISTS', example]]))) !== undefined
   }
   if (count === 0) return undefined
-  const problem = `the ${side} has ${count} more keys than its user can list: give a user who may read all, or a --match that selects only this user's keys`
+  const problem = `the ${side} has ${counted(count, 'more key')} than its user can list: give a user who may read all, or a --match that selects only this user's keys`
   return { side, count, problem: isSelected ? problem : undefined, isEstimate: before.join() !== after.join() }
 }
 
@@ -51,5 +52,5 @@ function exampleOf(glob: string): string {
 }
 
 export function hiddenWarning({ side, count }: HiddenKeys): string {
-  return `the ${side} has ${count} keys that its user cannot see: any of them that --match selects is neither ${side === 'source' ? 'copied' : 'replaced'} nor compared`
+  return `the ${side} has ${counted(count, 'key')} that its user cannot see: any of them that --match selects is neither ${side === 'source' ? 'copied' : 'replaced'} nor compared`
 }

@@ -1,4 +1,5 @@
 /** `meshmq dlq`: counts, shows, redrives and deletes dead letters, which are messages that have failed permanently. */
+
 import { type Command, Option } from 'commander'
 import {
   type DeadLetterRef,
@@ -16,6 +17,7 @@ import type {
   Stream,
   StreamMessage,
 } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
@@ -252,7 +254,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     await rejectStream(client, options)
     const { chosen, letters, count, others } = await choose(client, options, stop)
     const where = to === undefined ? 'the queues that they came from' : `'${to}'`
-    if (!options.yes && count > 0) await confirm(`Move ${count} dead letters to ${where}?`)
+    if (!options.yes && count > 0) await confirm(`Move ${counted(count, 'dead letter')} to ${where}?`)
     const choice = {
       ...filterOf(options),
       onChildFailure,
@@ -270,7 +272,9 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     })
     if (options.json) return
     if (moved < count)
-      printNote(`${count - moved} messages were not moved: their queue is gone, or a consumer took them`)
+      printNote(
+        `${counted(count - moved, 'message was', 'messages were')} not moved: their queue is gone, or a consumer took them`,
+      )
     noteOthers(others)
   })
 }
@@ -279,7 +283,7 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
   await withStoppableClient(options, async (client, signal) => {
     await rejectStream(client, options, (stream) => `shorten its retention with 'meshmq stream retention ${stream}'`)
     const { chosen, letters, count, others } = await choose(client, options, signal)
-    if (!options.yes && count > 0) await confirm(`Delete ${count} dead letters?`)
+    if (!options.yes && count > 0) await confirm(`Delete ${counted(count, 'dead letter')}?`)
     const steps: Step[] = letters
       ? stepsToDelete(client, letters)
       : queuesOf(chosen).map(
@@ -288,9 +292,10 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
     let deleted = 0
     for (const step of steps) deleted += await step({ signal })
     if (options.json) return printJson({ deleted })
-    await printLine(`deleted ${deleted} dead letters`)
+    await printLine(`deleted ${counted(deleted, 'dead letter')}`)
     const why = 'the user may neither write to nor configure the queue that they came from, or a consumer took them'
-    if (deleted < count) printNote(`${count - deleted} dead letters were not deleted: ${why}`)
+    if (deleted < count)
+      printNote(`${counted(count - deleted, 'dead letter was', 'dead letters were')} not deleted: ${why}`)
     noteOthers(others)
   })
 }
@@ -313,7 +318,10 @@ async function choose(client: Client, options: DlqOptions & Filter, signal: Abor
 }
 
 function noteOthers(others: number): void {
-  if (others > 0) printNote(`${others} dead letters in other queues stay: choose them with --origin or --queue`)
+  if (others > 0)
+    printNote(
+      `${counted(others, 'dead letter in another queue stays', 'dead letters in other queues stay')}: choose them with --origin or --queue`,
+    )
 }
 
 /** Redrives from the queue of `--queue`, or else from all queues. Fails if no dead letter is moved. */
@@ -334,9 +342,9 @@ async function redriveByIds(ids: readonly string[], options: RedriveOptions): Pr
   const why = 'no ready dead letter has such an id, or the queue that it came from is gone'
   if (moved === 0) throw new MeshError('NotFound', `nothing was moved: ${why}`)
   if (options.json) return printJson({ moved })
-  await printLine(`moved ${moved} messages`)
+  await printLine(`moved ${counted(moved, 'message')}`)
   const left = new Set(ids).size - moved
-  if (left > 0) printNote(`${left} messages were not moved: ${why}`)
+  if (left > 0) printNote(`${counted(left, 'message was', 'messages were')} not moved: ${why}`)
 }
 
 export function filterOf({ origin, reason }: Filter): Filter {

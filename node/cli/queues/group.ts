@@ -9,6 +9,7 @@ import type {
   SeekResult,
   StreamStats,
 } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { GROUP_KINDS, type GroupKind } from '../../../wire/model/management/groups.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -230,7 +231,7 @@ async function seekGroup(stream: string, name: string, options: Flags & StartOpt
     // The seek itself reports why a group cannot be read.
     const details = await client.admin.group(group).catch(() => undefined)
     const change = ({ before, after }: SeekResult) =>
-      `from ${lagText(before, details?.uncommitted)} to ${after} messages`
+      `from ${lagText(before, details?.uncommitted)} to ${counted(after, 'message')}`
     if (!dryRun && !yes && process.stdin.isTTY) {
       const plan = await client.admin.seekGroup(group, to, { dryRun: true })
       await confirm(`Change the lag of the group '${name}' of '${stream}' ${change(plan)}?`)

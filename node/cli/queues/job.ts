@@ -1,6 +1,8 @@
 /** `meshmq job`: the progress and the results of the jobs of a queue that keeps results. */
+
 import type { Command } from 'commander'
 import type { FlowStatus, Job, JobStatus } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { LISTED_JOBS_MAX } from '../../../wire/model/job.ts'
@@ -130,11 +132,11 @@ function treeLines(job: FlowStatus, indent: string): string[] {
 async function resumeFlow(name: string, id: string, options: JobOptions): Promise<void> {
   const result = await withClient(options, (client) => client.queue(name).resumeFlow(selectorOf(id, options)))
   const { resumed, gone, remaining } = result
-  await (options.json ? printJson(result) : printLine(`resumed ${resumed} jobs`))
+  await (options.json ? printJson(result) : printLine(`resumed ${counted(resumed, 'job')}`))
   const problems = [
     gone.length > 0 && `these jobs have no dead letter, and cannot run again: ${gone.join(', ')}`,
     remaining > 0 &&
-      `${remaining} jobs stay dead letters: a consumer has them, their queue is gone, or a child stays failed`,
+      `${counted(remaining, 'job stays a dead letter', 'jobs stay dead letters')}: a consumer has them, their queue is gone, or a child stays failed`,
   ].filter(Boolean)
   if (problems.length > 0) throw new MeshError('Precondition', problems.join('; '))
 }

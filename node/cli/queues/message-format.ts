@@ -1,5 +1,7 @@
 /** Formats messages with their state in a queue, and their errors, for `meshmq message` and `meshmq dlq show`. */
+
 import type { DeadLetter, LastError, ListedMessage, MessageState } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { type Task, taskText } from '../../../wire/frameworks/task.ts'
 import { bodyOf, describeBody, keyAndHeadersOf, messageAsJson } from '../io/print-message.ts'
 import { type Rows, tableLines } from '../io/table.ts'
@@ -74,7 +76,7 @@ export function describeListed(message: ListedMessage, task: Task | undefined): 
 
 export function describeDeadLetter(record: DeadLetter, withName = true): string {
   const { queue, reason, attempts, timestamp } = record
-  const times = attempts === 1 ? 'once' : `${attempts} times`
+  const times = attempts === 1 ? 'once' : counted(attempts, 'time')
   const error = errorIn(record)
   const why = error === undefined ? '' : `: ${headline(withName ? error : { message: error.message })}`
   return `${timestamp.toISOString()} ${reason} in '${queue}', delivered ${times}${why}`

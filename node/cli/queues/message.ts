@@ -2,9 +2,11 @@
  * `meshmq message`: lists, shows, removes and promotes single messages of a queue. These are not commands of `queue`,
  * where `ls` and `remove` act on whole queues.
  */
+
 import { type Command, Option } from 'commander'
 import { findTask } from '../../../client/admin/tasks.ts'
 import type { ListedMessage, MessageSelector, MessageState, Queue } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { messageStates } from '../../../wire/model/queued-message.ts'
@@ -144,7 +146,8 @@ async function changeMessages(queue: Queue, change: keyof typeof changes, ids: s
     }
   } finally {
     // Print how many messages were removed or promoted even after a failure, since those changes stay in effect.
-    if (count > 0) await (options.json ? printJson({ [done]: count }) : printLine(`${done} ${count} messages`))
+    if (count > 0)
+      await (options.json ? printJson({ [done]: count }) : printLine(`${done} ${counted(count, 'message')}`))
   }
   if (missing.length > 0) throw new MeshError('NotFound', `the queue '${queue.name}' ${absent} ${missing.join(', ')}`)
 }

@@ -1,5 +1,7 @@
 /** `meshmq queue move`, and the parts that it shares with `meshmq dlq redrive`: the progress line and Ctrl-C. */
+
 import type { Command } from 'commander'
+import { counted } from '../../../wire/counted.ts'
 import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -52,10 +54,10 @@ async function moveMessages(from: string, to: string, options: MoveCommandOption
     const stats = await queue.stats({ consistent: true, signal: stop })
     const left = unread ? 0 : unreadOf(stats)
     if (left > 0)
-      printNote(`${left} unread messages of the group '${from}' stay in its stream; --unread moves them too`)
+      printNote(`the group '${from}' keeps ${counted(left, 'unread message')} in its stream; --unread moves them too`)
     const ready = stats.ready - left
     const count = Math.min(ready, max ?? ready)
-    if (!yes && count > 0) await confirm(`Move ${count} messages of the queue '${from}' to '${to}'?`)
+    if (!yes && count > 0) await confirm(`Move ${counted(count, 'message')} of the queue '${from}' to '${to}'?`)
     const choice = { to, max, unread, perSecond: rate }
     await withProgress(count, options.json, stop, (progressOptions) => queue.move({ ...choice, ...progressOptions }))
   })
@@ -82,11 +84,11 @@ export async function withProgress(
   } catch (error) {
     if (!stop.aborted) throw error
     progress.end()
-    printNote(`stopped after ${moved} moved messages`)
+    printNote(`stopped after ${counted(moved, 'moved message')}`)
     throw stop.reason
   } finally {
     progress.end()
   }
-  await (isJson ? printJson({ moved }) : printLine(`moved ${moved} messages`))
+  await (isJson ? printJson({ moved }) : printLine(`moved ${counted(moved, 'message')}`))
   return moved
 }

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import type { Queue, QueueStats } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -107,7 +108,7 @@ async function deleteQueue(name: string, options: SessionOptions & { readonly ye
   await withClient(options, async (client) => {
     const { ready, delayed, unsettled, blocked = 0 } = await client.queue(name).stats({ consistent: true })
     const count = ready + delayed + unsettled + blocked
-    if (count > 0 && !options.yes) await confirm(`Delete the queue '${name}' with its ${count} messages?`)
+    if (count > 0 && !options.yes) await confirm(`Delete the queue '${name}' with its ${counted(count, 'message')}?`)
     await client.queue(name).delete()
   })
 }
@@ -115,11 +116,11 @@ async function deleteQueue(name: string, options: SessionOptions & { readonly ye
 async function purgeQueue(name: string, options: SessionOptions & { readonly yes?: boolean; readonly json?: boolean }) {
   await withClient(options, async (client) => {
     const { ready, delayed, blocked = 0 } = await client.queue(name).stats({ consistent: true })
-    if (!options.yes) await confirm(`Delete ${ready + delayed + blocked} messages of the queue '${name}'?`)
+    if (!options.yes) await confirm(`Delete ${counted(ready + delayed + blocked, 'message')} of the queue '${name}'?`)
     const purged = await client.queue(name).purge()
     if (options.json) return printJson(purged)
     const parents = purged.blocked === undefined ? '' : `, ${purged.blocked} blocked`
-    await printLine(`deleted ${purged.ready} waiting${parents} and ${purged.delayed} delayed messages`)
+    await printLine(`deleted ${purged.ready} waiting${parents} and ${counted(purged.delayed, 'delayed message')}`)
   })
 }
 

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import type { Store, StoreOptions } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
@@ -129,7 +130,7 @@ function watchKeys(name: string, prefix: string | undefined, options: Flags): Pr
 function dropStore(name: string, options: Flags): Promise<void> {
   return withStore(name, options, async (store) => {
     const { keys } = await store.stats({ consistent: true })
-    if (keys > 0 && !options.yes) await confirm(`Delete the store '${name}' with its ${keys} keys?`)
+    if (keys > 0 && !options.yes) await confirm(`Delete the store '${name}' with its ${counted(keys, 'key')}?`)
     await store.drop()
   })
 }

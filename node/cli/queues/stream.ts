@@ -1,6 +1,7 @@
 /** `meshmq stream`: shows, creates, binds and deletes streams, and changes their retention. */
 
 import { type Command, Option } from 'commander'
+import { counted } from '../../../wire/counted.ts'
 import { limits } from '../../../wire/limits.ts'
 import { clusterLimits } from '../../../wire/model/cluster-limits.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
@@ -166,7 +167,7 @@ async function declareStream(name: string, options: DeclareOptions): Promise<voi
       printNote(`the retention is ${formatRetention(stats.retention)}: only 'meshmq stream retention' lowers a limit`)
     }
     if (partitions !== undefined && partitions < stats.partitions.length) {
-      printNote(`the stream keeps its ${stats.partitions.length} partitions: their number can only grow`)
+      printNote(`the stream keeps its ${counted(stats.partitions.length, 'partition')}: their number can only grow`)
     }
   })
 }
@@ -194,7 +195,7 @@ async function deleteStream(name: string, options: Flags): Promise<void> {
     if (name === VALUE_STORE && !options.yes) {
       await confirm(`'${name}' holds the keys of Redis clients, such as all jobs of BullMQ. Delete them all?`)
     } else if (count > 0 && !options.yes) {
-      await confirm(`Delete the stream '${name}' with its ${count} messages?`)
+      await confirm(`Delete the stream '${name}' with its ${counted(count, 'message')}?`)
     }
     await client.stream(name).delete()
   })

@@ -1,6 +1,8 @@
 /** `meshmq top`: a table of the busiest queues, refreshed every few seconds. The node searches and sorts. */
+
 import { type Command, Option } from 'commander'
 import type { Client, HistoryPoint, QueuePage, QueueRow } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
 import { parseDuration, SECOND_MS } from '../io/duration.ts'
@@ -139,7 +141,7 @@ async function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: T
     cluster === undefined
       ? 'no rates yet'
       : `${cluster.published} in/s, ${cluster.settled} done/s, ${cluster.ready} ready, ${cluster.unsettled} in flight`
-  const title = `${new Date().toTimeString().slice(0, 8)}  ${total} queues, by ${columnName(sort)}: ${sum}`
+  const title = `${new Date().toTimeString().slice(0, 8)}  ${counted(total, 'queue')}, by ${columnName(sort)}: ${sum}`
   const showsBlocked = sort === 'blocked' || queues.some(({ blocked }) => blocked)
   const all = Object.values(columns).filter((column) => showsBlocked || column !== columns.blocked)
   const heads = all.map(({ head }) => head)

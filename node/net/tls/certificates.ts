@@ -5,7 +5,9 @@
  * A renewal writes several files one after the other. New files are used once they match each other and pass every
  * check that the files in use pass (handshake-checks.ts). Until then the node keeps the old certificate.
  */
+
 import type { Clock } from '../../../raft/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import type { TlsConfig } from '../../config/config.ts'
 import type { Logger } from '../../logging/logger.ts'
 import type { Authorities } from './chain.ts'
@@ -102,7 +104,7 @@ export class Certificates {
     for (const { what, date } of expiries) {
       const days = Math.floor((date.getTime() - this.#options.wallNow()) / DAY_MS)
       if (days >= WARN_DAYS) continue
-      const when = days < 0 ? 'has expired' : `expires in ${days} days`
+      const when = days < 0 ? 'has expired' : `expires in ${counted(days, 'day')}`
       warnings.push(`${what} ${when} (${date.toISOString().slice(0, 10)}): renew it`)
     }
     if (clientProblem !== undefined) warnings.push(`the certificate in ${this.#files.cert} ${clientProblem}`)

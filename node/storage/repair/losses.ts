@@ -1,6 +1,8 @@
 /** The sentences in which a repair says how much data it has given up. */
+
 import { join } from 'node:path'
 import type { LogIndex } from '../../../raft/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import type { Files } from '../files/files.ts'
 import type { LogContents } from './log-contents.ts'
 
@@ -13,7 +15,7 @@ export function lostEntries({ lastIndex, entries }: LogContents, kept: LogIndex,
   let messages = 0
   for (const [index, entry] of entries) if (index > kept) messages += entry.messages
   return [
-    `at least ${lastIndex - kept} log entries (${kept + 1} to ${lastIndex}) with all their changes. Those that are readable have ${messages} published messages, including consumed ones`,
+    `at least ${counted(lastIndex - kept, 'log entry', 'log entries')} (${kept + 1} to ${lastIndex}) with all their changes. Those that are readable have ${counted(messages, 'published message')}, including consumed ones`,
   ]
 }
 

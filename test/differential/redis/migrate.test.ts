@@ -174,7 +174,7 @@ it.for(['Redis', 'meshmq'])(
     copier.child.kill('SIGCONT')
     const { code, stdout, stderr } = await copier.ended()
     expect([code, stdout]).toEqual([1, expect.stringContaining(`"${copied}": its content differs`)])
-    expect(stderr).toMatch(/1 keys differ, and the source has served writes meanwhile \(1 HINCRBY\).*--replace/)
+    expect(stderr).toMatch(/1 key differs, and the source has served writes meanwhile \(1 HINCRBY\).*--replace/)
     expect(await to.keys('meshmq:*')).toHaveLength(1)
     expect(await migrate(from, to, '--replace')).toMatchObject({ code: 0 })
     expect(await to.keys('meshmq:*')).toEqual([])
