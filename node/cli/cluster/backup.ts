@@ -180,7 +180,9 @@ async function printReport(
     ...(notDeleted.length > 0 && { notDeleted }),
   }
   const inStreams =
-    streams === undefined ? '' : `, including ${counted(streamMessages ?? 0, 'message')} in ${counted(streams, 'stream')}`
+    streams === undefined
+      ? ''
+      : `, including ${counted(streamMessages ?? 0, 'message')} in ${counted(streams, 'stream')}`
   if (!out.isStdout) await (json ? printJson(report) : printLine(`${file}: ${bytes} bytes${inStreams}`))
   else if (json) process.stderr.write(`${JSON.stringify(report)}\n`)
   if (refersTo === undefined) return
