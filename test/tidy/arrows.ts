@@ -236,6 +236,7 @@ export const areas: readonly Area[] = [
     files: {
       'node/cli/io/config-file.ts': ['jepsen-lite/cli.ts'],
       'node/base/shell-word.ts': ['jepsen-lite/report/command.ts'],
+      'wire/counted.ts': ['jepsen-lite/report'],
       'node/index.ts': ['jepsen-lite/hosts/host.ts'],
       ...Object.fromEntries(
         [
