@@ -27,8 +27,9 @@ import type { Pacer } from './pacer.ts'
  * limit is twice as high, but also counts the queries that the client has stopped waiting for.
  */
 const OPEN_QUERIES_MAX = 512
-/** The node's speed is known once it has answered `OPEN_QUERIES_MAX` queries this many times. */
-const ROUNDS_MIN = 8
+/** The node's speed is known once it has answered `OPEN_QUERIES_MAX` queries this many times, over this share of the timeout. */
+const ROUNDS_MIN = 2
+const MEASURED_SHARE_MIN = 1 / 4
 
 export interface QueryOptions {
   readonly timeoutMsMax?: number | undefined
@@ -49,6 +50,7 @@ interface Waiting {
   readonly query: Query
   readonly deadlineMs: number
   isSent: boolean
+  isInBacklog: boolean
   /** Stops watching the signal. */
   readonly unwatch: (() => void) | undefined
   readonly resolve: (value: never) => void
@@ -62,8 +64,10 @@ export class Queries {
   #unsent: Query[] = []
   /** The queries that wait for room below `OPEN_QUERIES_MAX`. */
   readonly #backlog = new Deque<Waiting>()
+  /** How many of them have not failed meanwhile. */
+  #backlogCount = 0
   /** The progress of the backlog, in rounds of `OPEN_QUERIES_MAX` queries. */
-  #progress = { sent: 0, roundStartMs: 0, fastestRoundMs: Number.POSITIVE_INFINITY }
+  #progress = { sent: 0, startMs: 0, roundStartMs: 0, fastestRoundMs: Number.POSITIVE_INFINITY }
   /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
   readonly #open = new Set<number>()
   /** True while the client is leaving a stopping node. New queries then wait for the next attachment. */
@@ -95,7 +99,7 @@ export class Queries {
     this.#deadlines.add(deadlineMs)
     const unwatch = signal && onAbort(signal, () => this.#reject(id, aborted(signal, 'not-applied')))
     return new Promise((resolve) => {
-      this.#waiting.set(id, { query, deadlineMs, isSent: false, unwatch, resolve })
+      this.#waiting.set(id, { query, deadlineMs, isSent: false, isInBacklog: false, unwatch, resolve })
     })
   }
 
@@ -112,7 +116,9 @@ export class Queries {
       if (!isLongPoll(query) && query.what !== 'renewLogin' && (this.#backlog.size > 0 || this.#isFull)) {
         // At its deadline, the query then fails with a timeout, and not with a connection error.
         waiting.isSent = true
+        waiting.isInBacklog = true
         this.#backlog.push(waiting)
+        this.#backlogCount++
       } else if (query.what !== 'renewLogin' && pacer?.admits(1, 0) === false) this.#unsent.push(query)
       else this.#send(waiting, send)
     }
@@ -133,14 +139,21 @@ export class Queries {
   #sendBacklog(send: (frame: Uint8Array) => void, pacer: Pacer | undefined): void {
     const backlog = this.#backlog
     for (let waiting = backlog.first; waiting !== undefined && !this.#isFull; waiting = backlog.first) {
-      const isPending = this.#waiting.has(waiting.query.id)
-      if (isPending && pacer?.admits(1, 0) === false) return
+      if (waiting.isInBacklog && pacer?.admits(1, 0) === false) return
       backlog.shift()
-      if (!isPending) continue
+      if (!this.#leaveBacklog(waiting)) continue
       this.#send(waiting, send)
       if (this.#progress.sent++ % OPEN_QUERIES_MAX === 0) this.#beginRound()
     }
     if (backlog.size === 0) this.#progress.sent = 0
+  }
+
+  /** Returns whether the query was in the backlog. Its entry there is dropped when it reaches either end. */
+  #leaveBacklog(waiting: Waiting): boolean {
+    if (!waiting.isInBacklog) return false
+    waiting.isInBacklog = false
+    this.#backlogCount--
+    return true
   }
 
   /** Refuses the queries whose answer would come after their deadline, even at the speed of the fastest round so far. */
@@ -150,9 +163,10 @@ export class Queries {
     const roundMs =
       rounds === 0 ? Number.POSITIVE_INFINITY : Math.min(progress.fastestRoundMs, nowMs - progress.roundStartMs)
     Object.assign(progress, { roundStartMs: nowMs, fastestRoundMs: roundMs })
-    if (rounds < ROUNDS_MIN) return
-    const lastAnswerMs = () => nowMs + roundMs * (1 + Math.floor(backlog.size / OPEN_QUERIES_MAX))
-    while (backlog.size > 0 && backlog.last!.deadlineMs < lastAnswerMs()) {
+    if (rounds === 0) progress.startMs = nowMs
+    if (rounds < ROUNDS_MIN || nowMs - progress.startMs < this.#timeoutMs * MEASURED_SHARE_MIN) return
+    const lastAnswerMs = () => nowMs + roundMs * (1 + Math.floor(this.#backlogCount / OPEN_QUERIES_MAX))
+    while (backlog.size > 0 && (!backlog.last!.isInBacklog || backlog.last!.deadlineMs < lastAnswerMs())) {
       const { query } = backlog.pop()!
       const message = `${subjectOf(query)}: more queries are waiting than the node can answer in time`
       this.#reject(query.id, new MeshError('Overloaded', message, { outcome: 'not-applied' }))
@@ -175,7 +189,7 @@ export class Queries {
   attached(): void {
     this.#isHeld = false
     this.#open.clear()
-    this.#backlog.clear()
+    while (this.#backlog.size > 0) this.#leaveBacklog(this.#backlog.shift()!)
     this.#progress.sent = 0
     this.#unsent = Array.from(this.#waiting.values(), ({ query }) => query)
   }
@@ -209,6 +223,7 @@ export class Queries {
     if (waiting === undefined) return undefined
     this.#waiting.delete(id)
     waiting.unwatch?.()
+    this.#leaveBacklog(waiting)
     if (this.#open.delete(id) && this.#backlog.size > 0) this.#context.scheduleFlush()
     return waiting
   }

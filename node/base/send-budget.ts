@@ -96,10 +96,9 @@ export class SendBudget extends MemoryBudget {
     while (this.isCrowded) {
       const dueMs = this.#clock.now() + ROOM_CHECK_MS
       await pause(this.#clock, ROOM_CHECK_MS)
-      // A node that was stalled has written nothing, so that time does not count against its clients.
+      // A node that was stalled has written nothing, so its clients get their time anew. One that is merely busy has.
       const nowMs = this.#clock.now()
-      for (const listener of this.#listeners.values())
-        listener.sinceMs = Math.min(nowMs, listener.sinceMs + nowMs - dueMs)
+      if (nowMs - dueMs > BURST_MS) for (const listener of this.#listeners.values()) listener.sinceMs = nowMs
       this.#dropListeners()
     }
     this.#room = undefined

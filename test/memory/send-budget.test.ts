@@ -134,8 +134,8 @@ it('gives a client three seconds for its reply, not counting a stall of the node
   const { budget, reply, wake } = setUp()
   for (const name of ['a', 'b', 'c']) reply(name, name === 'a' ? 60 : 40)
   const room = budget.untilRoom()
-  for (let atMs = 60_000; atMs < 62_950; atMs += 50) expect(await wake(atMs)).toEqual([])
-  expect(await wake(62_950)).toEqual(['a'])
+  for (let atMs = 60_000; atMs < 63_000; atMs += 500) expect(await wake(atMs)).toEqual([])
+  expect(await wake(63_000)).toEqual(['a'])
   await room
   expect(budget.untilRoom()).toBeUndefined()
 })
