@@ -283,6 +283,7 @@ export class Node {
       config,
       replica: this.#core.replica,
       founded: storage.identity.founded,
+      knowsCluster: () => storage.identity.founded,
       ids: () => this.#core.addresses.ids(),
       connected: (member) => this.#mesh.connected(member),
       directoriesOf: (member) => this.#mesh.identities(member),

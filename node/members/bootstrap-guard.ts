@@ -4,12 +4,17 @@
  */
 import { type Clock, type Membership, majorityOf } from '../../raft/index.ts'
 import { foundersOf, type NodeConfig } from '../config/config.ts'
-import { peerTimeoutOf } from '../config/peer-timeout.ts'
+import { connectionTimersOf, peerTimeoutOf } from '../config/peer-timeout.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 import type { Mesh } from '../peers/mesh.ts'
 
-/** A member notices a dead connection within two peer timeouts, and dials again within another. */
-const WAIT_PEER_TIMEOUTS = 3
+/**
+ * A member's dial to a host that has vanished hangs until the handshake times out. It notices a dead connection sooner.
+ * Two peer timeouts later, it has dialed again.
+ */
+function waitMsOf(config: NodeConfig): number {
+  return connectionTimersOf(config).handshakeTimeoutMs + 2 * peerTimeoutOf(config)
+}
 
 export interface BootstrapGuardOptions {
   readonly clock: Clock
@@ -41,7 +46,7 @@ export class BootstrapGuard {
     this.#knowsCluster = clusterId !== undefined
     if (this.#knowsCluster) identity.markFounded().catch(onFatal)
     else if (!bootstrapsAtOnce && Object.hasOwn(config.cluster, node) && !mesh.connected(node))
-      this.#waitsUntilMs = clock.now() + WAIT_PEER_TIMEOUTS * peerTimeoutOf(config)
+      this.#waitsUntilMs = clock.now() + waitMsOf(config)
   }
 
   warnings(membership: Membership | undefined): string[] {

@@ -21,6 +21,8 @@ export interface DiagnosticsOptions {
   readonly replica: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
   /** True if this node's data directory already belongs to a cluster, even if no membership has been applied yet. */
   readonly founded: boolean
+  /** True once a member has reached this node, which then bootstraps no cluster. */
+  readonly knowsCluster: () => boolean
   readonly connected: (member: string) => boolean
   readonly directoriesOf: (member: string) => readonly PeerDirectory[]
   /**
@@ -90,6 +92,12 @@ export class Diagnostics {
         'this node has an empty data directory, and waits for a leader to add it. If half of the voters or more have lost ' +
           'their data, no leader can be elected: see the log of a node that has data',
         { haveData: haveData.join(' ') },
+      )
+    }
+    if (newestMembership() === undefined && config.join.length === 0 && this.#options.knowsCluster()) {
+      return config.logger.warn(
+        'a member of a cluster has reached this empty node, so it bootstraps none. For a new cluster, stop all members ' +
+          'of the old one, also services that have joined it, and then empty this directory',
       )
     }
     const missing = ids().filter((id) => id !== config.id && !connected(id))

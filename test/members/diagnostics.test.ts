@@ -13,6 +13,7 @@ class Scene {
     membership: undefined,
   }
   aheadMs: number | undefined
+  knowsCluster = false
   #nowMs = 0
   #timer: () => void = () => {}
   readonly watch: Diagnostics
@@ -38,6 +39,7 @@ class Scene {
       },
       replica: this.replica,
       founded,
+      knowsCluster: () => this.knowsCluster,
       ids: () => ['n1', 'n2', 'n3'],
       connected: (member) => member === 'n2',
       directoriesOf: () => [],
@@ -98,4 +100,10 @@ it('reports a clock that is wrong by more than two seconds', () => {
   expect(scene.seconds(1)).toEqual([])
   scene.aheadMs = -61_200
   expect(scene.seconds(1)).toEqual(["this machine's clock is 61 s behind those of the other members"])
+})
+
+it('says why an empty node that a member has reached bootstraps no cluster', () => {
+  const scene = new Scene()
+  scene.knowsCluster = true
+  expect(scene.seconds(60)).toEqual([expect.stringContaining('a member of a cluster has reached this empty node')])
 })

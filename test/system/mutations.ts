@@ -181,8 +181,8 @@ const withoutUpgrades: Patch = ['test/system/swarm.ts', 'const upgradeChance = 0
 const joins: readonly Mutation[] = [
   mutate('let empty founders bootstrap without a wait', 'no second cluster forms while a member can reach a founder', [
     'node/members/bootstrap-guard.ts',
-    'const WAIT_PEER_TIMEOUTS = 3',
-    'const WAIT_PEER_TIMEOUTS = 0',
+    'clock.now() + waitMsOf(config)',
+    'clock.now()',
   ]),
   mutate('let empty founders ignore the members that dial them', 'a node that a member has dialed never bootstraps', [
     'node/members/bootstrap-guard.ts',

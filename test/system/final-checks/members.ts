@@ -67,7 +67,7 @@ async function losesFounders(context: MemberCheckContext): Promise<void> {
     await run(random.pick([0, 1_000, 4_000]))
     step()
   }
-  await run(6_000)
+  await run(10_000)
   for (const heal of heals) heal()
   if (others.length > founders.length) await allVote(context)
 }
