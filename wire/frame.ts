@@ -58,6 +58,7 @@ export const FrameKind = {
   feedback: 82,
   leader: 83,
   rates: 84,
+  late: 85,
   // Both sides send heartbeats, to show that the connection is alive.
   heartbeat: 96,
 } as const

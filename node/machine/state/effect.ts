@@ -83,6 +83,8 @@ export type Effect =
    * from the sequence number `expected` on.
    */
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
+  /** A frame was not applied, since `clockMs` is past a deadline in it. Only its client can renew that deadline. */
+  | { readonly type: 'late'; readonly to: Attachment; readonly clockMs: number }
   /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */
   | { readonly type: 'staleFrame'; readonly session: number; readonly epoch: number }
   /** For the metrics: how long an acknowledged message of an SQS receive or a Redis group was in flight. */

@@ -55,6 +55,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.broadcast]: [['listen', 1, 'a.*']],
   [FrameKind.feedback]: [['token', 1]],
   [FrameKind.rates]: { rates: { messagesPerSecond: 20 } },
+  [FrameKind.late]: { clockMs: 1_700_000_000_000 },
   [FrameKind.leader]: { hasLeader: false },
   [FrameKind.heard]: [['missed', 1, 3]],
   [FrameKind.fault]: { code: 'Unauthorized', message: 'no' },
