@@ -13,7 +13,7 @@ export const foldersByNeed = {
     redis-keyspace replica requests storage streams testing wire`),
   /** The rules for the repository's own files. `npm run lint` runs these. */
   sources: ['tidy'],
-  /** Random runs of a simulated cluster or of the whole state machine, with crashes or restarts. */
+  /** Random or long runs of a simulated cluster or of the whole state machine, with crashes or restarts. */
   simulation: ['sim', 'system'],
   /** A state that reaches a real limit, and so has no smaller size. */
   'large-state': [],

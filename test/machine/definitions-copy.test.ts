@@ -1,3 +1,4 @@
+// @needs simulation
 /** A dry run copies only what its commands touch, and still decides as the cluster does. */
 import { expect, it } from 'vitest'
 import { type ControlCommand, isRemoval } from '../../wire/frames/control.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
 import { findMessage } from '../../node/gateway/queries/find.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 /** Members that join, move and leave by themselves: whole nodes on a simulated clock. */
 import { describe, expect, it } from 'vitest'
 import { quorumOf } from '../../node/cli/cluster/check.ts'

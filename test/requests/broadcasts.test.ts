@@ -1,3 +1,4 @@
+// @needs large-state
 /** Two nodes' broadcasts over a link that loses them. */
 import { expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'

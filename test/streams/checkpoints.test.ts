@@ -1,3 +1,4 @@
+// @needs simulation
 /** Seals beside checkpoints, power failures, damaged logs and full disks, on whole simulated nodes. */
 import { describe, expect, it } from 'vitest'
 import { verifyBackup } from '../../node/offline/backups.ts'

@@ -1,3 +1,4 @@
+// @needs large-state
 /** Streams on whole simulated nodes whose disks fill up. */
 import { describe, expect, it } from 'vitest'
 import { diskReserveBytesMin } from '../../node/config/config.ts'

@@ -1,3 +1,4 @@
+// @needs simulation
 import { describe, expect, it } from 'vitest'
 import { holdsRange } from '../../../node/machine/base/ranges.ts'
 import { CheckpointReader, type Effect, IndexSet, type Machine } from '../../../node/machine/index.ts'

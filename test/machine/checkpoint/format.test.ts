@@ -1,3 +1,4 @@
+// @needs simulation
 import { beforeAll, describe, expect, it } from 'vitest'
 import { CHECKPOINT_VERSION } from '../../../node/machine/checkpoint/format/chunk.ts'
 import { ChunkReader } from '../../../node/machine/checkpoint/format/chunk-reader.ts'

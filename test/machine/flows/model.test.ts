@@ -1,3 +1,4 @@
+// @needs simulation
 /** Workers and an operator act on a flow at random, and the machine must agree with the model after each step. */
 import { expect, it } from 'vitest'
 import { fc, runs } from '../../support/property.ts'

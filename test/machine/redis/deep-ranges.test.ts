@@ -1,3 +1,4 @@
+// @needs large-state
 /** LRANGE and LINDEX skip to any position of a list. */
 import { expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'

@@ -1,3 +1,4 @@
+// @needs large-state
 /** Raw commands and scripts apply once, at the time of their entry, and either completely or not at all. */
 
 import { describe, expect, it } from 'vitest'
