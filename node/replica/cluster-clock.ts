@@ -28,6 +28,8 @@ export class ClusterClock {
   readonly #options: ClusterClockOptions
   /** The last known clock offset of each other voter. An offset is kept while its member is unreachable. */
   #offsets: ReadonlyMap<string, number> = new Map()
+  /** The same offsets, ascending. */
+  #sorted: readonly number[] = []
 
   constructor(options: ClusterClockOptions) {
     this.#options = options
@@ -41,28 +43,30 @@ export class ClusterClock {
       if (offset !== undefined) offsets.set(member, offset)
     }
     this.#offsets = offsets
+    this.#sorted = [...offsets.values()].sort((a, b) => a - b)
   }
 
-  /** Returns the cluster's time in whole milliseconds. The time may go backwards. */
+  /** Returns the cluster's time in whole milliseconds. The time may go backwards. It is read for each delivery. */
   now(): number {
+    const { clock, wallNow, isVoter } = this.#options
+    const sorted = this.#sorted
     // A learner's own clock counts only while it knows no other.
-    const shown = this.#readings(this.#offsets.size === 0 || this.#options.isVoter())
-    return Math.floor(shown[(shown.length - 1) >> 1]!)
+    if (sorted.length === 0) return Math.floor(wallNow())
+    const nowMs = clock.now()
+    if (!isVoter()) return Math.floor(nowMs + sorted[(sorted.length - 1) >> 1]!)
+    // The median is the own clock, limited to the range between the two other clocks in the middle.
+    const middle = sorted.length >> 1
+    const earliestMs = middle === 0 ? Number.NEGATIVE_INFINITY : nowMs + sorted[middle - 1]!
+    return Math.floor(Math.min(Math.max(wallNow(), earliestMs), nowMs + sorted[middle]!))
   }
 
   /** Returns undefined while this node knows the clocks of no majority. */
   bounds(): ClockBounds | undefined {
-    const shown = this.#readings(true)
+    const { clock, wallNow } = this.#options
+    const shown = [wallNow(), ...this.#sorted.map((offset) => clock.now() + offset)].sort((a, b) => a - b)
     const majority = 1 + Math.floor((this.#options.others().length + 1) / 2)
     if (shown.length < majority) return undefined
     const [earliestMs, latestMs] = [shown.at(-majority)!, shown[majority - 1]!]
     return { earliestMs: Math.floor(earliestMs), latestMs: Math.floor(latestMs) }
-  }
-
-  #readings(hasOwn: boolean): number[] {
-    const { clock, wallNow } = this.#options
-    const shown = hasOwn ? [wallNow()] : []
-    for (const offset of this.#offsets.values()) shown.push(clock.now() + offset)
-    return shown.sort((a, b) => a - b)
   }
 }

@@ -59,6 +59,19 @@ it('Of two clocks the earlier one counts, and a node that is alone has its own',
   expect(scene(YEAR_MS).errorMs()).toBe(YEAR_MS)
 })
 
+it('The time is the earlier median of up to seven clocks, wherever the own one lies among them', () => {
+  for (let count = 1; count <= 6; count++) {
+    const others = [40, 10, 60, 30, 20, 50].slice(0, count)
+    const medianOf = (errors: number[]) => errors.toSorted((a, b) => a - b)[(errors.length - 1) >> 1]
+    for (let own = 5; own < 70; own += 10) {
+      const { state, errorMs } = scene(own, ...others)
+      expect(errorMs()).toBe(medianOf([own, ...others]))
+      state.isVoter = false
+      expect(errorMs()).toBe(medianOf(others))
+    }
+  }
+})
+
 it('The bounds need the clocks of a majority, and one wrong clock moves only the harmless one', () => {
   const errorsOf = (...errors: (number | undefined)[]) => {
     const { state, cluster } = scene(...errors)
