@@ -1,6 +1,6 @@
 /**
- * Converts the client's monotonic time to the cluster's clock, from the readings in the node's welcome and heartbeats.
- * The client's own wall clock may be wrong, and is not used.
+ * Converts the client's monotonic time to the cluster's clock, from the readings in the node's welcome, heartbeats
+ * and notices of late writes. The client's own wall clock may be wrong, and is not used.
  */
 
 /** How many readings count. More would outlast a longer pause of the client, but follow a clock that is set back later. */

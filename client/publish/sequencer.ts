@@ -2,7 +2,8 @@
  * Assigns sequences to publishes and control commands in the order of the calls, and keeps each frame until all its
  * outcomes are known. A sent item keeps its sequence, by which the cluster deduplicates it. It is resent unchanged on
  * each new attachment until it has an outcome, even after its call has timed out (TRAPS.md, no. 48). A deletion
- * (wire/frames/deletions.ts) and a write to a store carry their deadline, so the cluster refuses them then.
+ * (wire/frames/deletions.ts) and a write to a store carry their deadline, so the cluster refuses them then. A write that
+ * the cluster finds late is resent with a renewed deadline, so only the end of its call makes the cluster refuse it.
  *
  * Invariants:
  * 1. Frames cover consecutive sequences that end at `lastSequence`. Every sequence up to `seen` has a known outcome.
@@ -118,7 +119,7 @@ export class Sequencer {
   #inFlight = 0
   #inFlightBytes = 0
   #bufferUsage = 0
-  /** True if the client has reconnected, and has not yet resent its unconfirmed frames. */
+  /** True after a reconnect or a late write, until the client has resent its unconfirmed frames. */
   #resend = false
   /**
    * True while frames are resent one at a time, to find out which one the node has rejected. This mode ends when all
@@ -328,6 +329,11 @@ export class Sequencer {
     this.#retained = outcomes.map(({ sequence }) => sequence)
     for (const frame of this.#frames) if (frame.first <= lastSequence) this.#complete(frame, lastSequence)
     this.#trim()
+    this.resendAll()
+  }
+
+  /** Makes the next flush resend every frame that has no outcome. */
+  resendAll(): void {
     this.#resend = true
     this.#probe = undefined
   }

@@ -9,11 +9,12 @@
  * order in which they were sent, so the last frame reveals whether an earlier one was lost. The machine then reports a
  * gap in the sequence numbers, or applies a settle frame ahead of older ones.
  *
- * After a gap the frames follow only as fast as the machine can apply them (send-window.ts).
+ * After a gap the frames follow only as fast as the machine can apply them (send-window.ts). After a late write the
+ * router drops the session's frames, since the client resends them with new deadlines.
  *
  * `pendingBytesMax` bounds what the router holds. Above it the gateway stops reading from its clients.
  */
-import { restampLogFrame } from '../../wire/frame.ts'
+import { logHeader, restampLogFrame, viewOf } from '../../wire/frame.ts'
 import type { Attachment, Effect } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { FrameSender } from '../peers/ports.ts'
@@ -58,6 +59,8 @@ interface SessionFrames {
    * repeats its report for every frame after the lost frame, and this field lets the router ignore the repeats.
    */
   resentFrom: number
+  /** True from a late write until the client begins to resend. Frames that were on their way are dropped meanwhile. */
+  awaitsResend: boolean
   readonly sequencedBackoff: ResendBackoff
   readonly settlesBackoff: ResendBackoff
 }
@@ -134,7 +137,7 @@ export class Router implements FrameSender {
   open(session: number, epoch: number): void {
     this.close(session)
     const backoffs = { sequencedBackoff: new ResendBackoff(), settlesBackoff: new ResendBackoff() }
-    const sequenced = { sequenced: [], sent: 0, window: new SendWindow() }
+    const sequenced = { sequenced: [], sent: 0, window: new SendWindow(), awaitsResend: false }
     this.#sessions.set(session, { epoch, ...sequenced, settles: new Map(), resentFrom: 0, ...backoffs })
   }
 
@@ -153,6 +156,8 @@ export class Router implements FrameSender {
   submitSequenced(session: number, last: number, frame: Uint8Array): void {
     const frames = this.#sessions.get(session)
     if (frames === undefined) return
+    if (frames.awaitsResend && logHeader.sequence(viewOf(frame), 0) > frames.window.applied + 1) return
+    frames.awaitsResend = false
     frames.sequenced.push({ frame, last })
     this.#account(frame.length)
     this.#fillWindow(frames)
@@ -228,6 +233,13 @@ export class Router implements FrameSender {
         this.#applied(effect.to, effect.lastSequence)
         if (frames !== undefined) this.#resend(frames)
         return
+      }
+      case 'late': {
+        const frames = this.#of(effect.to)
+        if (frames === undefined) return
+        frames.awaitsResend = true
+        frames.sent = 0
+        return this.#account(-frames.sequenced.splice(0).reduce((sum, { frame }) => sum + frame.length, 0))
       }
       case 'gap': {
         const frames = this.#of(effect.to)

@@ -21,6 +21,11 @@ export class SendWindow {
     return this.#seen
   }
 
+  /** The sequence number up to which the machine has applied the session's frames. */
+  get applied(): number {
+    return this.#applied
+  }
+
   get isLimited(): boolean {
     return this.#applied < this.#limitedUntil
   }

@@ -29,6 +29,8 @@ export class GatewayAndMachine {
   readonly gateway: Gateway
   /** The bytes of all frames in the log. */
   loggedBytes = 0
+  /** How far the clock in the log entries is ahead of the one that the gateway tells its clients. */
+  clockAheadMs = 0
   #frames: Uint8Array[] = []
   readonly #nodeTurns: (() => void)[] = []
 
@@ -132,7 +134,8 @@ export class GatewayAndMachine {
     const frames = this.#frames.splice(0)
     if (frames.length === 0 && (world.machine.nextTimerMs() ?? Number.POSITIVE_INFINITY) > world.timeMs) return
     for (const { length } of frames) this.loggedBytes += length
-    for (const effect of world.applyBytes(entryOf(world.timeMs, frames))) {
+    const clockMs = world.timeMs + WALL_AHEAD_MS + this.clockAheadMs
+    for (const effect of world.applyBytes(entryOf(world.timeMs, frames, clockMs))) {
       this.router.settleEffect(effect)
       this.gateway.perform(effect)
     }

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Attachment } from '../../node/machine/index.ts'
 import { Router } from '../../node/replica/router.ts'
+import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 
 const frame = (name: string) => new TextEncoder().encode(name)
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes)
@@ -88,6 +89,23 @@ describe('the router', () => {
     router.settleEffect({ type: 'confirm', to, upTo: 1 })
     router.settleEffect({ type: 'gap', to, expected: 2 })
     expect(taken()).toEqual(['n2 b', 'n2 c'])
+  })
+
+  it('drops the frames after a late write, and takes frames again when the client resends', () => {
+    const submit = (sequence: number) => {
+      const bytes = new Uint8Array(LOG_HEADER_BYTES)
+      bytes.set(frame(`${sequence}`))
+      viewOf(bytes).setFloat64(24, sequence, true)
+      router.submitSequenced(1, sequence, bytes)
+    }
+    for (const sequence of [1, 2, 3]) submit(sequence)
+    router.settleEffect({ type: 'late', to, clockMs: 1 })
+    router.settleEffect({ type: 'confirm', to, upTo: 1 })
+    submit(4)
+    expect(router.pendingBytes).toBe(0)
+    for (const sequence of [2, 3, 4]) submit(sequence)
+    router.lead('n2')
+    expect(taken().map((each) => each.slice(0, 4))).toEqual(['n2 2', 'n2 3', 'n2 4'])
   })
 
   it('sends a frame again that two checks in a row find at the head', () => {

@@ -409,6 +409,15 @@ export class PublishFrame {
     if (this.#attributes !== undefined) this.#attributes.dropsByteOrderMarks = true
   }
 
+  /** Whether `clockMs` is past the deadline of a message from `from` on. The 0 of a call that has ended does not count. */
+  isLate(from: number, clockMs: number): boolean {
+    for (let i = from; i < this.count; i++) {
+      const deadlineMs = this.#attributes?.deadlineOf(i) ?? 0
+      if (deadlineMs > 0 && deadlineMs < clockMs) return true
+    }
+    return false
+  }
+
   /** Overwrites the deadline of message `i` in the frame's bytes, if it has one. Only for a client that resends. */
   renewDeadline(i: number, deadlineMs: number): void {
     this.#attributes?.renewDeadline(i, deadlineMs)

@@ -355,6 +355,10 @@ export class AttributeReader {
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 
+  deadlineOf(message: number): number | undefined {
+    return this.#numberIn(this.#columns.deadlineMs, message)
+  }
+
   /** Overwrites the deadline of a message in the frame's bytes, if it has one. */
   renewDeadline(message: number, deadlineMs: number): void {
     const column = this.#columns.deadlineMs

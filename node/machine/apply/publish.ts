@@ -9,7 +9,7 @@ import { onlyAcknowledges, type PublishFrame, readPublishFrame } from '../../../
 import { hasValidHeader, publishHeader } from '../../../wire/frames/publish-header.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { limits } from '../../../wire/limits.ts'
-import { attributeBitsIn, type CommonAttributes, DedupMode } from '../../../wire/message/attributes.ts'
+import { attributeBitsIn, type CommonAttributes, DEADLINE_BIT, DedupMode } from '../../../wire/message/attributes.ts'
 import { hasClaims, ownDedupId } from '../../../wire/model/permissions/principal.ts'
 import { ORDERED_COPY_ROUTING_COST } from '../base/constants.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
@@ -76,7 +76,7 @@ export function applyPublish(
   at: number,
   length: number,
 ): void {
-  const { rules, machineVersion, memory, usage } = context.state
+  const { rules, machineVersion, memory, usage, clockMs } = context.state
   const read = readPublishFrame(bytes, view, at, length, !rules.hasAttributes, ttlMsMaxOf(rules))
   const bits = read?.attributeBits ?? (hasValidHeader(view, at, length) ? publishHeader.attributeBits(view, at) : 0)
   if (bits > attributeBitsIn(machineVersion)) {
@@ -92,6 +92,11 @@ export function applyPublish(
   if (hasClaims(session.user)) context.state.senders.add(session.id, session.user)
   processFrame(context, session, to, view, at, frame?.sequences, (from) => {
     if (frame!.kind === FrameKind.pipeline) return applyPipeline(context, session, to, frame!, from)
+    // Only the client knows whether its caller still waits. A refusal would let its later writes overtake this one.
+    if ((bits & DEADLINE_BIT) !== 0 && frame!.kind === FrameKind.publish && frame!.isLate(from, clockMs)) {
+      context.effects.push({ type: 'late', to, clockMs })
+      return from
+    }
     if (memory.isRaised && !onlyAcknowledges(view, at) && !publishPasses(context.state, session, frame!)) {
       const isPlain = frame!.kind === FrameKind.publish && frame!.acks === undefined
       if (isPlain && memory.level === 'high') return publishFrom(context, session, to, frame!, from, true)

@@ -418,6 +418,7 @@ export class Model extends ModelState {
       this.expected.push({ type: 'gap', to, expected: session.lastSequence + 1 })
       return
     }
+    if (kind === 'publish' && this.isLate(session, frame)) return this.reportLate(session, to, first)
     const acks = frame.kind === 'publish' ? frame.acks : undefined
     const isTransaction = acks !== undefined && first === session.lastSequence + 1
     const isRefused = refusesPublish(this, session, frame)
@@ -445,6 +446,23 @@ export class Model extends ModelState {
       else this.publishOne(session, to, frame, i)
     }
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
+  }
+
+  private isLate({ lastSequence }: ModelSession, frame: PublishFrame): boolean {
+    return frame.topics.some((_, i) => {
+      const { deadlineMs = 0 } = attributesOf(frame, i)
+      return frame.sequence + i > lastSequence && deadlineMs > 0 && deadlineMs < this.clockMs
+    })
+  }
+
+  private reportLate({ lastSequence, outcomes }: ModelSession, to: Attachment, first: number): void {
+    for (const [sequence, outcome] of outcomes)
+      if (sequence >= first) this.expected.push({ type: 'outcome', to, outcome })
+    this.expected.push(
+      { type: 'late', to, clockMs: this.clockMs },
+      { type: 'confirm', to, upTo: lastSequence },
+      { type: 'gap', to, expected: lastSequence + 1 },
+    )
   }
 
   private createDelayQueue(frame: PublishFrame): void {

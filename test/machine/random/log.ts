@@ -194,6 +194,7 @@ function publishFrame(draw: Draw): TestFrame {
   }
   const withDeadline = (each: MessageAttributes): MessageAttributes => {
     if (model.machineVersion < 11 || stream === undefined || random.chance(0.6)) return each
+    if (random.chance(0.1)) return { ...each, deadlineMs: 0 }
     return { ...each, deadlineMs: Math.max(0, Math.floor(model.clockMs) + random.pick(attributeValues.deadlineMs)) }
   }
   const published = {
