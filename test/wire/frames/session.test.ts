@@ -152,6 +152,7 @@ describe('kinds of frames', () => {
       feedback: 82,
       leader: 83,
       rates: 84,
+      late: 85,
       heartbeat: 96,
     })
   })
