@@ -169,6 +169,7 @@ const EFFECTS = [
   ...['closed', 'moved', 'nodeLost', 'socketClosed'].map((reason) => `detached ${reason}`),
   ...[
     'confirm',
+    'late',
     'deliver',
     'received',
     'settled',
