@@ -265,9 +265,17 @@ it("works with an email address in AMQP's queues and Redis's keys, and shows nob
 
   await expect(client.dbsize()).rejects.toThrow('NOPERM')
   await expect(client.eval("return redis.call('DBSIZE')", 0)).rejects.toThrow('observe')
-  expect(await client.info('keyspace')).not.toContain('db0')
+  const fields = async () => (await client.info('everything')).match(/^\w+:.*/gm)
+  const shown = await fields()
+  await root.queue('internal').declare()
+  await client.set(`mine.${word}.other`, 1)
+  expect(await fields()).toEqual(shown)
+  expect(shown).toEqual(expect.arrayContaining(['redis_version:7.4.0', 'maxmemory_policy:noeviction', 'loading:0']))
+  expect(shown!.join()).not.toMatch(/db0|used|clients|process_id/)
   const identityQuotas = [{ quota: 'connectionsPerIdentity', limit: 9 }]
   expect(await bob.usage()).toEqual({ user: 'customer', identityQuotas, quotas: [], locations: [] })
+  await root.admin.setUser('customer', { rights: { observe: true } })
+  await eventually(async () => (await client.info()).includes('limit_redisKeys:used=2'))
 })
 
 it('refuses a renewal with other values', async () => {

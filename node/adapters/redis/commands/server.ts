@@ -102,11 +102,8 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
       fields[`quota_${quota}`] = `used=${used},limit=${limit}`
     return fields
   },
-  Keyspace({ services, login: { raw } }) {
+  Keyspace({ services }) {
     const fields: Fields = {}
-    // The counts would show one customer what the others do.
-    if (raw && hasClaims(services.host.principalOf(raw.session) ?? '') && !services.host.may(raw.session, 'observe'))
-      return fields
     for (const [database, { keys, expiring, hashesWithFieldTtls }] of services.host.redis.keyCounts().entries()) {
       // `avg_ttl` is always 0, which is what Redis reports while it has no estimate.
       if (keys > 0)
@@ -118,6 +115,20 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
 
 /** The sections that a plain INFO leaves out. */
 const ON_REQUEST = ['Commandstats', 'Migration']
+
+/**
+ * The fields that a principal with claims gets without `observe`. They say how the server behaves, or concern only its
+ * own names. All others would show it the node's host, or what the backend and the other customers do.
+ */
+const FOR_CUSTOMERS = new Set([
+  ...['redis_version', 'redis_mode', 'meshmq_version', 'meshmq_cluster', 'arch_bits', 'cluster_enabled'],
+  ...['maxmemory', 'maxmemory_human', 'maxmemory_policy', 'evicted_keys', 'loading', 'role', 'connected_slaves'],
+  ...['resident_prefixes', 'resident_groups', 'withheld_messages', 'sees_all_keys'],
+])
+
+function seesTotals({ services: { host }, login: { raw } }: Connection): boolean {
+  return raw === undefined || !hasClaims(host.principalOf(raw.session) ?? '') || host.may(raw.session, 'observe')
+}
 
 function sizeFields(name: string, bytes: number): Fields {
   const power = Math.floor(Math.log2(Math.max(1, bytes)) / 10)
@@ -131,11 +142,13 @@ function info(connection: Connection, args: Args): Reply {
   const wanted = args.slice(1).map(word)
   const isAll = wanted.includes('ALL') || wanted.includes('EVERYTHING')
   const isDefault = wanted.length === 0 || wanted.includes('DEFAULT')
+  const seesAll = seesTotals(connection)
   const texts = Object.entries(sections)
     .filter(([title]) => isAll || (isDefault && !ON_REQUEST.includes(title)) || wanted.includes(title.toUpperCase()))
     .map(
       ([title, fields]) =>
         `# ${title}\r\n${Object.entries(fields(connection))
+          .filter(([name]) => seesAll || FOR_CUSTOMERS.has(name))
           .map((field) => `${field.join(':')}\r\n`)
           .join('')}`,
     )
