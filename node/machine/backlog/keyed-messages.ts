@@ -285,7 +285,7 @@ export class KeyedMessages {
     const isUnused = this.#lengthOf(owner) === 0 && this.#movedBackOf(owner) === 0 && this.#busyOf(owner) === 0
     if (isUnused) {
       this.#rows.setNumber(owner, KeyNumber.turn, turn)
-      this.#setCustomer(owner, usage?.isOfCustomer ? usage.quotaOwner : undefined)
+      this.#setCustomer(owner, usage?.customer)
     }
     this.#insert(owner, range, this.#lastRowOf(owner))
     this.#changed(owner)

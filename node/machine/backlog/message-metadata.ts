@@ -488,7 +488,7 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
   if (a.movedBackAt !== b.movedBackAt || a.movedFrom !== b.movedFrom) return false
   if (a.source?.id !== b.source?.id || a.source?.keepsKey !== b.source?.keepsKey) return false
   if (a.usage?.quotaOwner !== b.usage?.quotaOwner || a.usage?.bytes !== b.usage?.bytes) return false
-  if (a.usage?.isOfCustomer !== b.usage?.isOfCustomer) return false
+  if (a.usage?.customer !== b.usage?.customer || a.usage?.isQueuedWhenDead !== b.usage?.isQueuedWhenDead) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
 }

@@ -62,7 +62,7 @@ export function countUsage({ metadata, count }: Pick<MessageRange, 'metadata' | 
 
 /** Whether a message that has a usage counts toward `queuedMessages`. */
 export function countsAsQueued({ usage, isDead }: MessageMetadata): boolean {
-  return usage!.bytes > 0 && !(isDead && usage!.isOfCustomer)
+  return usage!.bytes > 0 && (!isDead || usage!.isQueuedWhenDead)
 }
 
 function addUsage(to: UsageTotals<Pick<Tally, 'add'>>, metadata: MessageMetadata, count: number): void {

@@ -15,11 +15,10 @@ export interface MessageUsage {
   readonly quotaOwner: string
   /** 0 if the message counts toward no quota. The usage then only names the customer whose turn its key shares. */
   readonly bytes: number
-  /**
-   * Whether the rules for a customer's messages apply (ADR 88): its key shares the customer's turn, and as a dead letter
-   * it does not count toward `queuedMessages`.
-   */
-  readonly isOfCustomer: boolean
+  /** The customer whose turn the message's key shares (ADR 88). It stays when a dead letter gets another quota owner. */
+  readonly customer: string | undefined
+  /** Whether the message counts toward `queuedMessages` as a dead letter too. */
+  readonly isQueuedWhenDead: boolean
   /** The cluster's totals by quota owner. A list adds to them while it holds the message. */
   readonly totals: UsageTotals<Tally>
 }

@@ -171,16 +171,19 @@ function countedAsDeadLetter(state: State, queue: Queue, metadata: MessageMetada
   if (!state.rules.countsDeadLettersForCreator) return metadata
   const creator = accountOf(state, queue.creator)
   const usage = metadata.usage?.bytes === 0 ? undefined : metadata.usage
+  const customer = metadata.usage?.customer
   const user = userNameOf(usage?.quotaOwner ?? '')
   if (user !== creator && hasDiskQuota(state, creator)) {
     const { bytes } = usage ?? usageInQueue(state, creator, metadata.bytes)!
-    return withUsage(metadata, state.usage.ofMessage(creator, bytes))!
+    return withUsage(metadata, state.usage.ofMessage(creator, bytes, customer, true))!
   }
   if (usage === undefined) return metadata
   const mayFree = user === userNameOf(creator) || mayAnyPrincipalRead(state, user, queue.name)
   if (state.rules.widensShares && hasClaims(usage.quotaOwner))
-    return withUsage(metadata, state.usage.ofMessage(usage.quotaOwner, usage.bytes, !mayFree))!
-  return mayFree ? metadata : { ...metadata, usage: undefined }
+    return withUsage(metadata, state.usage.ofMessage(usage.quotaOwner, usage.bytes, customer, mayFree))!
+  return mayFree
+    ? metadata
+    : { ...metadata, usage: customer === undefined ? undefined : state.usage.ofMessage(customer, 0, customer) }
 }
 
 function mayAnyPrincipalRead(state: State, name: string, queue: string): boolean {

@@ -102,10 +102,11 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   }
   const deadLetters = new Tally()
   for (const { metadata, count } of queuedRanges(state, consumers)) {
-    const { quotaOwner = '', bytes = 0, isOfCustomer } = metadata?.usage ?? {}
-    if (isOfCustomer && !(state.rules.widensShares && hasClaims(quotaOwner))) yield `the customer '${quotaOwner}'`
+    const { quotaOwner = '', bytes = 0, customer, isQueuedWhenDead = true } = metadata?.usage ?? {}
+    for (const each of [customer, isQueuedWhenDead ? undefined : quotaOwner])
+      if (each !== undefined && !(state.rules.widensShares && hasClaims(each))) yield `the customer '${each}'`
     if (bytes === 0) continue
-    add(quotaOwner, 'queuedMessages', metadata!.isDead && isOfCustomer ? 0 : count)
+    add(quotaOwner, 'queuedMessages', metadata!.isDead && !isQueuedWhenDead ? 0 : count)
     add(quotaOwner, 'diskBytes', count * bytes)
     if (metadata!.isDead && hasClaims(quotaOwner)) deadLetters.add(quotaOwner, count)
   }

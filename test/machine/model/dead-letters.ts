@@ -16,7 +16,7 @@ import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
 import { has, isCovered, isStreamDenied, mayHaveLettersOf } from './permissions.ts'
 import { hasClaim, isCustomer, nameOf } from './principals.ts'
-import { accountOf, hasDiskQuota, messageUsageOf } from './quotas.ts'
+import { accountOf, hasDiskQuota, messageUsageOf, usageOfKey } from './quotas.ts'
 import {
   DEAD_LETTERS,
   type ModelDeath,
@@ -223,13 +223,18 @@ export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, '
   if (model.machineVersion < 7) return message.usage
   const usage = message.usage?.bytes === 0 ? undefined : message.usage
   const creator = accountOf(model, queue.creator)
+  const customer = message.usage?.customer
   if (hasDiskQuota(model, creator) && nameOf(usage?.quotaOwner) !== creator)
-    return { quotaOwner: creator, bytes: (usage ?? messageUsageOf(model, creator, sizeOnLeaving(message))!).bytes }
+    return {
+      quotaOwner: creator,
+      customer,
+      bytes: (usage ?? messageUsageOf(model, creator, sizeOnLeaving(message))!).bytes,
+    }
   if (usage === undefined) return message.usage
   const mayFree =
     nameOf(usage.quotaOwner) === nameOf(creator) || mayOwnerRead(model, nameOf(usage.quotaOwner), queue.name)
-  if (model.machineVersion >= 11 && isCustomer(usage.quotaOwner)) return { ...usage, isOfCustomer: !mayFree }
-  return mayFree ? usage : undefined
+  if (model.machineVersion >= 11 && isCustomer(usage.quotaOwner)) return { ...usage, leavesQueued: !mayFree }
+  return mayFree ? usage : usageOfKey(model, customer)
 }
 
 function mayOwnerRead(model: ModelState, user: string, queue: string): boolean {

@@ -47,7 +47,9 @@ export function messageUsageOf(model: ModelState, user: string | undefined, size
 
 /** What a message with a key records of its customer, even if it counts toward no quota. */
 export function usageOfKey(model: ModelState, user = ''): ModelUsage | undefined {
-  return model.machineVersion >= 11 && isCustomer(user) ? { quotaOwner: user, bytes: 0, isOfCustomer: true } : undefined
+  return model.machineVersion >= 11 && isCustomer(user)
+    ? { quotaOwner: user, bytes: 0, customer: user, leavesQueued: true }
+    : undefined
 }
 
 /** Whether what `owner` has counts for `user`, which may also be one customer. */
@@ -87,7 +89,7 @@ function exceedsShare(model: ModelState, customer: string, quota: Quota, count: 
 function queuedUsages({ messages, streams }: ModelState) {
   const waiting = streams.flatMap(({ deadUsages = [] }) => deadUsages).map(({ usage }) => ({ usage, isDead: true }))
   return [...messages, ...waiting].flatMap(({ usage, isDead }) =>
-    usage?.bytes ? { ...usage, isQueued: !(isDead && usage.isOfCustomer) } : [],
+    usage?.bytes ? { ...usage, isQueued: !(isDead && usage.leavesQueued) } : [],
   )
 }
 

@@ -54,7 +54,7 @@ export function joinTurns(model: ModelState, message: ModelMessage): void {
   queue.customers ??= new Map()
   queue.customers.set(
     group,
-    hasKey(message) && message.usage?.isOfCustomer ? `customer ${message.usage.quotaOwner}` : undefined,
+    hasKey(message) && message.usage?.customer ? `customer ${message.usage.customer}` : undefined,
   )
 }
 

@@ -105,7 +105,9 @@ export interface ModelUsage {
   readonly quotaOwner: string
   /** 0 if the usage only names the customer of a key. */
   readonly bytes: number
-  readonly isOfCustomer?: boolean
+  readonly customer?: string | undefined
+  /** Whether it leaves `queuedMessages` as a dead letter. */
+  readonly leavesQueued?: boolean
 }
 
 export interface ModelTrail {

@@ -65,8 +65,8 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a transaction rejected a message with an error': ({ deaths }) => (deaths[0]?.error?.position ?? 0) % 2 ** 20 > 8192,
   'a dead letter counts toward a quota': ({ isDead, usage }) => isDead && usage !== undefined,
   "a customer's dead letter counts only toward diskBytes": ({ isDead, usage }) =>
-    isDead && !!usage?.isOfCustomer && usage.bytes > 0,
-  'a key shares the turn of a customer': ({ key, usage }) => key !== undefined && usage?.isOfCustomer === true,
+    isDead && !!usage?.leavesQueued && usage.bytes > 0,
+  'a key shares the turn of a customer': ({ key, usage }) => key !== undefined && usage?.customer !== undefined,
   'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
   'a dead letter was dead-lettered again': ({ deaths }) => deaths.length > 1,
 }

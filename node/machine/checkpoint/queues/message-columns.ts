@@ -12,7 +12,7 @@
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
  *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source |
  *     movedFrom | maxAttempts | stream, partition and signed offsetBase | quota owner and bytes of the usage, and
- *     since machine version 11 its isOfCustomer
+ *     since machine version 11 the usage's flags, and its customer if that is not the quota owner
  *
  * Each of the parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024,
  * 2048, 4096, 16384, 32768 and 8192, in this order.
@@ -47,6 +47,7 @@ import { FRONT_INDEX, type MessageRange } from '../../backlog/order-key.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../../base/constants.ts'
 import type { IndexSet } from '../../base/index-set.ts'
 import { InvariantError } from '../../base/invariant-error.ts'
+import type { MessageUsage } from '../../base/message-usage.ts'
 import { rulesOf } from '../../base/rules.ts'
 import type { LiveMessages } from '../../entry/live-messages.ts'
 import { PRIORITY_LEVEL_MAX } from '../../state/priorities.ts'
@@ -70,6 +71,10 @@ const MOVED_FROM = 4096
 const USAGE = 8192
 const MAX_ATTEMPTS = 16_384
 const LOCATION = 32_768
+/** Flags of a usage. */
+const UNQUEUED_WHEN_DEAD = 1
+const OWNER_IS_CUSTOMER = 2
+const OTHER_CUSTOMER = 4
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
 const CHILD = 2048
@@ -198,9 +203,15 @@ export class MessageColumnWriter {
     if (usage !== undefined) {
       out.text(usage.quotaOwner)
       out.number(usage.bytes)
-      if (rulesOf(this.#format.machineVersion).widensShares) out.number(Number(usage.isOfCustomer))
+      if (rulesOf(this.#format.machineVersion).widensShares) writeCustomer(out, usage)
     }
   }
+}
+
+function writeCustomer(out: ChunkWriter, { quotaOwner, customer, isQueuedWhenDead }: MessageUsage): void {
+  const flag = customer === undefined ? 0 : customer === quotaOwner ? OWNER_IS_CUSTOMER : OTHER_CUSTOMER
+  out.number(flag + (isQueuedWhenDead ? 0 : UNQUEUED_WHEN_DEAD))
+  if (flag === OTHER_CUSTOMER) out.text(customer!)
 }
 
 function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
@@ -352,9 +363,15 @@ export class MessageColumnReader {
         : undefined,
       usage: undefined,
     })
-    if (!hasFlag(flags, USAGE)) return metadata
-    const { widensShares } = rulesOf(this.#format.machineVersion)
-    return withUsage(metadata, this.#usage.ofMessage(from.text(), from.integer(), widensShares && from.flag()))!
+    return hasFlag(flags, USAGE) ? withUsage(metadata, this.#readUsage(from))! : metadata
+  }
+
+  #readUsage(from: ChunkReader): MessageUsage {
+    const [quotaOwner, bytes] = [from.text(), from.integer()]
+    const flags = rulesOf(this.#format.machineVersion).widensShares ? from.integer() : 0
+    const other = hasFlag(flags, OTHER_CUSTOMER) ? from.text() : undefined
+    const customer = hasFlag(flags, OWNER_IS_CUSTOMER) ? quotaOwner : other
+    return this.#usage.ofMessage(quotaOwner, bytes, customer, !hasFlag(flags, UNQUEUED_WHEN_DEAD))
   }
 
   #readRecord(from: ChunkReader): DeadLetterRecord {

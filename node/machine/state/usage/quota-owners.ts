@@ -60,7 +60,8 @@ export function bytesOfCopies(size: number, queues: number, streams: number): nu
 /** Returns what a queued message counts toward its owner's quotas, or undefined if no such quota applies. */
 export function usageInQueue(state: State, quotaOwner: string | undefined, size: number): MessageUsage | undefined {
   if (!hasDiskQuota(state, quotaOwner)) return undefined
-  return state.usage.ofMessage(quotaOwner, bytesInQueue(size), state.rules.widensShares && hasClaims(quotaOwner))
+  const customer = state.rules.widensShares && hasClaims(quotaOwner) ? quotaOwner : undefined
+  return state.usage.ofMessage(quotaOwner, bytesInQueue(size), customer)
 }
 
 /** Records the customer who publishes a message with a key, also without a quota, since its keys share one turn. */
@@ -68,7 +69,7 @@ export function withCustomer(state: State, metadata: MessageMetadata | undefined
   const { sender } = state.usage
   if (metadata?.key === undefined || sender === undefined || !hasClaims(sender) || !state.rules.widensShares)
     return metadata
-  return withUsage(metadata, state.usage.ofMessage(sender, 0, true))
+  return withUsage(metadata, state.usage.ofMessage(sender, 0, sender))
 }
 
 /**

@@ -68,13 +68,20 @@ export class Usage {
   readonly #usages = new Map<string, Map<number, MessageUsage>>()
   #cached = 0
 
-  ofMessage(quotaOwner: string, bytes: number, isOfCustomer = false): MessageUsage {
-    const key = 2 * bytes + Number(isOfCustomer)
-    const known = this.#usages.get(quotaOwner)?.get(key)
+  ofMessage(
+    quotaOwner: string,
+    bytes: number,
+    customer?: string,
+    isQueuedWhenDead = customer !== quotaOwner,
+  ): MessageUsage {
+    // No principal contains a line break.
+    const owners = customer === undefined || customer === quotaOwner ? quotaOwner : `${quotaOwner}\n${customer}`
+    const key = 4 * bytes + 2 * Number(customer === undefined) + Number(isQueuedWhenDead)
+    const known = this.#usages.get(owners)?.get(key)
     if (known !== undefined) return known
     if (++this.#cached % USAGES_CACHED_MAX === 0) this.#usages.clear()
-    const usage = { quotaOwner, bytes, isOfCustomer, totals: this }
-    this.#usages.set(quotaOwner, (this.#usages.get(quotaOwner) ?? new Map<number, MessageUsage>()).set(key, usage))
+    const usage = { quotaOwner, bytes, customer, isQueuedWhenDead, totals: this }
+    this.#usages.set(owners, (this.#usages.get(owners) ?? new Map<number, MessageUsage>()).set(key, usage))
     return usage
   }
 }

@@ -171,4 +171,33 @@ describe("a customer's keys", () => {
   it('share one turn, also without a quota, and while they are in flight', () => {
     expect([served(10), served()]).toEqual(['aaabaa', 'ababab'])
   })
+
+  it.each<[string, QuotaChanges, QuotaChanges | undefined]>([
+    ['the customer may read the queue', { queuedMessages: 100 }, undefined],
+    ["the queue's creator has a quota", {}, { queuedMessages: 100 }],
+    ['both have quotas', { queuedMessages: 100 }, { queuedMessages: 100 }],
+  ])('share it after a redrive too, if %s', (_, quotas, ofCreator) => {
+    const { ann, root, world, send, configure } = shop(quotas)
+    const queue = 'own.ann.jobs'
+    if (ofCreator === undefined) configure(queue)
+    else {
+      root.control({ type: 'setUser', user: 'service', rights: { queues: ['#'] }, quotas: ofCreator })
+      world.open({ user: 'service', isLocal: true }).control({ type: 'declareQueue', queue })
+    }
+    send(
+      ann,
+      `#${queue}`,
+      [1, 2, 3].map((number) => ({ key: `ann.${number}` })),
+    )
+    root.settle(root.receive(queue, 3).consumer, 1, 3, 'rejected')
+    root.control({ type: 'redrive', queue: DEAD_LETTERS, perSecond: 1000 })
+    world.advance(1000)
+    send(root, `#${queue}`, [{}, {}, {}])
+    const ofService = world.entries.length
+    const { consumer } = root.consume(queue, 1)
+    const indexes = [1, 2, 3, 4, 5].flatMap((delivery) =>
+      deliveriesOf(root.settle(consumer, delivery, 1)).flatMap(({ indexes }) => [...indexes]),
+    )
+    expect(indexes.map((index) => (index === ofService ? 's' : 'a')).join('')).toBe('sasas')
+  })
 })
