@@ -326,7 +326,11 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       const responder = this.#options.replica.machine.sessions.get(waiting.responder)
       const at = responder?.attachment?.node ?? ''
       if (responder !== undefined && (hasLeft || (at !== '' && at !== node))) waiting.node = at
-      else this.#lost(requester, request, `the responder's node ${node} cannot be reached`)
+      else {
+        // A customer learns no names of nodes (ADR 89), and a requester that is not attached here may be one.
+        const name = this.#options.gateway.session(requester)?.isCustomer === false ? ` ${node}` : ''
+        this.#lost(requester, request, `the responder's node${name} cannot be reached`)
+      }
     }
   }
 

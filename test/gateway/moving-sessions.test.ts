@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
+import { Access } from '../../node/auth/access.ts'
 import type { ClientSession } from '../../node/gateway/client-session.ts'
 import { Machine } from '../../node/machine/index.ts'
 import {
@@ -23,6 +24,7 @@ import { type Client, World } from '../machine/support/world.ts'
 import { FakeSocket, sessionOn, turn } from './fake-client.ts'
 
 const nonces = new Nonces()
+const anonymous = new Access([]).authenticateSync({})!
 
 const ids = ['n1', 'n2', 'n3']
 const message = Uint8Array.of(1)
@@ -117,7 +119,8 @@ class TestNode {
   #open(to: { session: number; node: string; bootId: number; epoch: number }): void {
     const socket = new FakeSocket()
     const requests = { unseen: (items: readonly RequestedItem[]) => this.requests.unseen(items) }
-    const session = sessionOn(socket, { requests }, { ...to, bufferBytesMax: 1_000_000 })
+    const user = this.#cluster.logins.get(to.session) ?? anonymous
+    const session = sessionOn(socket, { requests }, { ...to, bufferBytesMax: 1_000_000, user })
     this.#sessions.set(to.session, { session, socket })
     this.#cluster.sockets.set(`${to.session} ${this.id}`, socket)
   }
@@ -138,6 +141,8 @@ class Cluster {
   readonly cut = new Set<string>()
   /** The sockets by session and node, including those of former attachments. */
   readonly sockets = new Map<string, FakeSocket>()
+  /** The users of the sessions that are not anonymous. */
+  readonly logins = new Map<number, typeof anonymous>()
   readonly nodes: ReadonlyMap<string, TestNode> = new Map(ids.map((id) => [id, new TestNode(id, this)]))
 
   constructor() {
@@ -503,6 +508,19 @@ describe('a request to a responder that has moved', () => {
     cluster.on('n1').requests.onLost('n2')
     return { cluster, requester, token }
   }
+
+  it('does not name the lost node to a customer', async () => {
+    const cluster = new Cluster()
+    cluster.responder('n2')
+    const customer = cluster.world.open({ node: 'n1' })
+    cluster.logins.set(customer.session, { ...anonymous, principal: 'web sub=ann' })
+    cluster.catchUp()
+    cluster.ask(customer, 'n1')
+    cluster.on('n1').requests.onLost('n2')
+    expect(await cluster.replied(customer, 'n1')).toEqual([
+      [1, null, 'Connection', "the responder's node cannot be reached"],
+    ])
+  })
 
   it("fails at once when the responder's node is lost without a shutdown handover", async () => {
     const { cluster, requester } = await lost(false)
