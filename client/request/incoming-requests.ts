@@ -164,8 +164,8 @@ export class IncomingRequests {
   #start(request: OpenRequest, nowMs: number): number {
     const { admission } = request.responder
     if (admission.learned !== undefined && request.stream === undefined) {
-      request.running = admission.learned.start(request.deadlineMs - nowMs, nowMs)
-      if (request.running === 0) {
+      request.load = admission.learned.start(request.deadlineMs - nowMs, nowMs, request.customer?.running)
+      if (request.load === 0) {
         this.#decline(request, BUSY)
         return nowMs
       }
@@ -261,13 +261,13 @@ export class IncomingRequests {
   }
 
   #free(request: OpenRequest, nowMs: number): void {
-    const { responder, startMs, running, cancelledBy } = request
+    const { responder, startMs, load, cancelledBy } = request
     let { deadlineMs } = request
     if (cancelledBy !== undefined)
       deadlineMs = cancelledBy.code === 'Timeout' ? Math.min(deadlineMs, nowMs) : Number.POSITIVE_INFINITY
     // The duration of a stream depends on its reader, and says nothing about the next one.
     responder.admission.ended(request, request.stream === undefined ? startMs : undefined, nowMs)
-    if (running > 0) responder.admission.learned!.ended(startMs, running, deadlineMs, nowMs)
+    if (load > 0) responder.admission.learned!.ended(startMs, load, deadlineMs, nowMs)
     this.open.remove(request)
   }
 

@@ -3,6 +3,8 @@
  * queue for something, such as a pool of connections, all end too late once more requests arrive than that can serve.
  * So when many handlers in a row miss their deadlines, the responder tries running only a few. If those are late too,
  * the load is not the cause, and the limit is lifted. Otherwise it rises as far as handlers stay in time (ADR 79).
+ *
+ * A customer's own handlers weigh more in the load that it is admitted by, so it is declined while others still find room.
  */
 
 /** This many handlers in a row must end late. A few fast answers among slow ones thus keep the limit off. */
@@ -17,6 +19,11 @@ const TIME_SHARE = 0.6
 const SLOWDOWN_MAX = 1.25
 /** A request with this many times the time of those that were late or declined is not affected by their overload. */
 export const PATIENT_FACTOR = 2
+/**
+ * The extra weight of a customer's own handlers. The limit is learned from the weighted load, so a customer that is alone
+ * loses no capacity. Others can then add half as many handlers again, which `TIME_SHARE` leaves time for.
+ */
+const OWN_WEIGHT = 0.5
 
 export class LearnedLimit {
   #running = 0
@@ -32,40 +39,47 @@ export class LearnedLimit {
   /** True if a limit has not helped. No other is tried before a handler has ended in time. */
   #isFutile = false
 
-  /** Starts a handler, and returns the number of running ones with it. Returns 0 if the handler may not start. */
-  start(leftMs: number, nowMs: number): number {
+  /**
+   * Starts a handler, and returns the load with it, or 0 if it may not start. The load is the weighted number of running
+   * handlers. `own` is the number that run for the request's customer, if it has one.
+   */
+  start(leftMs: number, nowMs: number, own: number | undefined): number {
     if (nowMs >= this.#untilMs) this.#limit = Number.POSITIVE_INFINITY
-    return this.#running >= this.#limit && leftMs < PATIENT_FACTOR * this.#lateTimeMs ? 0 : ++this.#running
+    // `own` includes streams, which the limit does not count.
+    const load = this.#running + OWN_WEIGHT * Math.min(own ?? 0, this.#running)
+    if (load >= this.#limit && leftMs < PATIENT_FACTOR * this.#lateTimeMs) return 0
+    this.#running++
+    return load + (own === undefined ? 1 : 1 + OWN_WEIGHT)
   }
 
-  /** `running` is the result of `start`. `deadlineMs` is Infinity if the request was aborted before it. */
-  ended(startMs: number, running: number, deadlineMs: number, nowMs: number): void {
+  /** `load` is the result of `start`. `deadlineMs` is Infinity if the request was aborted before it. */
+  ended(startMs: number, load: number, deadlineMs: number, nowMs: number): void {
     this.#running--
     const tookMs = nowMs - startMs
-    if (2 * running >= this.#limit) this.#untilMs = Math.max(this.#untilMs, nowMs + Math.max(LIMIT_MS, 2 * tookMs))
+    if (2 * load >= this.#limit) this.#untilMs = Math.max(this.#untilMs, nowMs + Math.max(LIMIT_MS, 2 * tookMs))
     if (startMs < this.#loweredMs || deadlineMs === Number.POSITIVE_INFINITY) return
-    if (nowMs < deadlineMs) this.#inTime(running, tookMs, deadlineMs - startMs)
-    else this.#tooLate(running, tookMs, deadlineMs - startMs, nowMs)
+    if (nowMs < deadlineMs) this.#inTime(load, tookMs, deadlineMs - startMs)
+    else this.#tooLate(load, tookMs, deadlineMs - startMs, nowMs)
   }
 
-  #inTime(running: number, tookMs: number, timeMs: number): void {
+  #inTime(load: number, tookMs: number, timeMs: number): void {
     this.#late = 0
     this.#isFutile = false
     if (this.#limit === Number.POSITIVE_INFINITY) return
     this.#fastestMs = Math.min(this.#fastestMs, tookMs)
     // If handlers queue, their time grows in proportion to their number. This many would then take `allowedMs`.
     const allowedMs = Math.max(TIME_SHARE * timeMs, SLOWDOWN_MAX * this.#fastestMs)
-    this.#limit = Math.max(this.#limit, Math.round(running * (allowedMs >= 2 * tookMs ? 2 : allowedMs / tookMs)))
+    this.#limit = Math.max(this.#limit, Math.round(load * (allowedMs >= 2 * tookMs ? 2 : allowedMs / tookMs)))
   }
 
-  #tooLate(running: number, tookMs: number, timeMs: number, nowMs: number): void {
+  #tooLate(load: number, tookMs: number, timeMs: number, nowMs: number): void {
     const isLimited = this.#limit < Number.POSITIVE_INFINITY
     this.#lateTimeMs = this.#late++ === 0 && !isLimited ? timeMs : Math.max(this.#lateTimeMs, timeMs)
     if (isLimited && this.#fastestMs === Number.POSITIVE_INFINITY && this.#late >= LIMIT_MIN) {
       this.#limit = Number.POSITIVE_INFINITY
       this.#isFutile = true
     } else if (this.#late >= LATE_IN_A_ROW && !this.#isFutile) {
-      this.#limit = Math.max(LIMIT_MIN, Math.ceil(TRIAL_SHARE * running))
+      this.#limit = Math.max(LIMIT_MIN, Math.ceil(TRIAL_SHARE * load))
       this.#untilMs = nowMs + Math.max(LIMIT_MS, 2 * tookMs)
       this.#loweredMs = nowMs
       this.#late = 0

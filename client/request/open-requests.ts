@@ -26,8 +26,8 @@ export class OpenRequest implements ParentRequest, Queued<OpenRequest> {
   /** When the queued request last had another customer's stream ended, or else when it arrived. */
   claimedMs: number
   startMs = 0
-  /** How many handlers ran when this one began, if a learned limit counts it. Otherwise 0. */
-  running = 0
+  /** The responder's load when this handler began, if a learned limit counts it. Otherwise 0. */
+  load = 0
   /** Set once the handler has begun. */
   task: Task | undefined
   stream: ChunkSender | undefined

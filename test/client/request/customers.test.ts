@@ -123,6 +123,33 @@ it('leaves half of the open requests to others, without a concurrency', async ()
   expect([failed(), started.at(-1)]).toEqual([[`ann${OPEN_MAX / 2 + 1}`], 'bob1'])
 })
 
+it.each([
+  ['bob', ['ann']],
+  ['service', ['ann']],
+  ['bob', ['ann', 'eve', 'joe']],
+])('keeps room for %s below a learned limit, while %j flood a pool', async (victim, flooders) => {
+  // Four connections of 50 ms serve 80 requests a second.
+  const freeMs = [0, 0, 0, 0]
+  const { node, clock, ask } = await responder(undefined, () => {
+    freeMs.push(Math.max(clock.now(), freeMs.shift()!) + 50)
+    return sleep(clock, freeMs.at(-1)! - clock.now())
+  })
+  const flood = async (ticks: number, hasVictim: boolean) => {
+    for (let tick = 0; tick < ticks; tick++) {
+      for (const sub of flooders) await ask(sub, 6 / flooders.length, 500)
+      if (hasVictim && tick % 10 === 0) await ask(victim, 1, 500)
+      await clock.advance(20)
+    }
+  }
+  const answered = (from: number) => node.replies.slice(from).flatMap(([token, message]) => (message ? token : []))
+  await flood(300, false)
+  const before = node.replies.length
+  await flood(100, true)
+  await clock.advance(500)
+  expect(answered(before).filter((token) => token.startsWith(victim))).toHaveLength(10)
+  expect(answered(before).length).toBeGreaterThanOrEqual(160)
+})
+
 it('gives a customer more than its share only while all who wait have theirs, and loses no request', async () => {
   interface Request extends Queued<Request> {
     readonly sub: string
