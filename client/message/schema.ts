@@ -4,6 +4,7 @@
  */
 import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { truncate } from '../../wire/values/truncate.ts'
 import { formatPath } from '../../wire/values/value-writer.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
@@ -38,6 +39,32 @@ export interface SchemaIssue {
 export type ValidationResult = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
 
 const ISSUES_SHOWN = 3
+/** These keep the issues of a request within the size limit of an error's `data`. */
+const ISSUES_SENT = 10
+const ISSUE_CHARS_MAX = 256
+const PATH_STEPS_MAX = 16
+const STEP_CHARS_MAX = 100
+
+/** The issues behind the errors of invalid bodies. The error of a schema that has thrown has none. */
+const issuesByError = new WeakMap<MeshError, readonly SchemaIssue[]>()
+
+export function isMismatch(error: MeshError): boolean {
+  return issuesByError.has(error)
+}
+
+/** Gives the error of an invalid body its issues as `data`, which makes it an answer to the sender (ADR 89). */
+export function asAnswer(error: MeshError): MeshError {
+  const issues = issuesByError
+    .get(error)
+    ?.slice(0, ISSUES_SENT)
+    .map((issue) => ({
+      path: pathOf(issue)
+        .slice(0, PATH_STEPS_MAX)
+        .map((step) => (typeof step === 'string' ? truncate(step, STEP_CHARS_MAX) : step)),
+      message: truncate(String(issue.message), ISSUE_CHARS_MAX),
+    }))
+  return Object.assign(error, issues && { data: { issues } })
+}
 
 export function checkSchema(call: string, schema: unknown): void {
   if (schema === undefined) return
@@ -128,12 +155,15 @@ export function awaitValidation(
 }
 
 function validationError(subject: string, root: string, issues: readonly SchemaIssue[]): MeshError {
-  const texts = issues.slice(0, ISSUES_SHOWN).map(({ message, path = [] }) => {
-    const keys = path.map((step) => (typeof step === 'object' ? step.key : step))
-    return `${formatPath(root, keys.map(stepOf))}: ${message}`
-  })
+  const texts = issues.slice(0, ISSUES_SHOWN).map((issue) => `${formatPath(root, pathOf(issue))}: ${issue.message}`)
   if (issues.length > ISSUES_SHOWN) texts.push(`and ${issues.length - ISSUES_SHOWN} more`)
-  return new MeshError('Validation', `${subject} does not fit its schema: ${texts.join('; ')}`)
+  const error = new MeshError('Validation', `${subject} does not fit its schema: ${texts.join('; ')}`)
+  issuesByError.set(error, issues)
+  return error
+}
+
+function pathOf({ path = [] }: SchemaIssue): (string | number)[] {
+  return Array.from(path, (step) => stepOf(typeof step === 'object' ? step.key : step))
 }
 
 function stepOf(key: PropertyKey): string | number {

@@ -13,7 +13,7 @@ import { within } from '../base/timeouts.ts'
 import { SessionResource } from '../consume/session-resource.ts'
 import type { Message } from '../message/message.ts'
 import type { RequestReplyMessage } from '../message/request-reply-message.ts'
-import type { StandardSchema } from '../message/schema.ts'
+import { asAnswer, type StandardSchema } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
@@ -189,10 +189,12 @@ export class Responders {
 function validating(schema: StandardSchema, handler: RequestHandler): RequestHandler {
   const answer = (message: Message) => {
     const { problem } = message as RequestReplyMessage
-    if (problem !== undefined) throw problem
+    if (problem !== undefined) throw asAnswer(problem)
     return handler(message)
   }
-  return (message) => (message as RequestReplyMessage).validate(schema)?.then(() => answer(message)) ?? answer(message)
+  // By default the error would have the request's id, which names a node.
+  return (message) =>
+    (message as RequestReplyMessage).validate(schema, 'the request')?.then(() => answer(message)) ?? answer(message)
 }
 
 class Responder implements Subscription, Served {

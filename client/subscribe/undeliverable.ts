@@ -5,9 +5,11 @@
  */
 import type { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
+import { SCHEMA_MISMATCH } from '../../wire/model/delivery.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import type { ConsumerContext } from '../consume/consumer-setup.ts'
 import type { Delivery } from '../message/delivery.ts'
+import { isMismatch } from '../message/schema.ts'
 import { truncatedError } from '../message/settlement.ts'
 import type { PatternBuffer } from './pattern-buffers.ts'
 
@@ -132,7 +134,8 @@ export class Undeliverable {
    */
   requeueInvalid(delivery: Delivery, error: MeshError): void {
     const ms = Math.min(BACKOFF_MS_MAX, BACKOFF_MS * 2 ** (delivery.attempt - 1))
-    delivery.holder.settleQuietly(delivery, { outcome: SettleOutcome.failed, ms, error: truncatedError(error) })
+    const cause = { error: truncatedError(error), ...(isMismatch(error) && { errorName: SCHEMA_MISMATCH }) }
+    delivery.holder.settleQuietly(delivery, { outcome: SettleOutcome.failed, ms, ...cause })
     const { id, topic } = delivery
     const problem = error.code === 'Validation' ? 'does not fit its schema' : 'cannot be decoded'
     this.#context.logger.error(`a message ${problem} and goes back to its queue`, { id, topic, error })

@@ -7,7 +7,7 @@ import { isAnswer, type RepliedItem, readErrorDetails, type StreamPart } from '.
 import { encodeRows } from '../../wire/frames/rows.ts'
 import { historyOf, withHistory } from '../../wire/message/dead-letter-history.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../wire/message/message.ts'
-import type { DeadLetterNotice, HandlerError } from '../../wire/model/delivery.ts'
+import { type DeadLetterNotice, type HandlerError, SCHEMA_MISMATCH } from '../../wire/model/delivery.ts'
 import { childError, type FailedChild, type FlowRow } from '../../wire/model/flow.ts'
 import type { JobRow } from '../../wire/model/job.ts'
 import type { QueuedMessage } from '../../wire/model/queued-message.ts'
@@ -15,6 +15,10 @@ import { readPlainValue } from '../../wire/values/value-reader.ts'
 
 /** The text that stands for any error that was not meant for the customer. */
 const FAILED = 'failed'
+/** A worker answers with an error by throwing a `PermanentError`. */
+const ANSWERS: readonly unknown[] = ['PermanentError']
+/** A schema's issues may quote the body, so only the job's sender gets them. */
+const ANSWERS_TO_SENDER = [...ANSWERS, SCHEMA_MISMATCH]
 
 /** Returns a reply, or a part of a streamed one, as a customer gets it. */
 export function replyForCustomer(item: RepliedItem): RepliedItem {
@@ -51,12 +55,12 @@ export class CustomerView {
     const { state, value, child } = row
     if (child !== undefined) return { ...row, child: this.#child(child) }
     if (value === undefined || state === 'running' || state === 'completed' || this.#reads(queue)) return row
-    return { ...row, value: encodeMessage(answerOf(storedError(value)), undefined) }
+    return { ...row, value: encodeMessage(answerOf(storedError(value), ANSWERS_TO_SENDER), undefined) }
   }
 
   /** A child that has failed without an attempt has the error of a descendant, whose queue the row does not name. */
   childResult(row: FlowRow): FlowRow {
-    return row.attempts !== undefined && this.#reads(row.queue) ? row : withAnswer(row)
+    return row.attempts !== undefined && this.#reads(row.queue) ? row : withAnswer(row, ANSWERS)
   }
 
   /** The customer may read the message, but a parent in a flow also has the error of a child in another queue. */
@@ -70,9 +74,9 @@ export class CustomerView {
   }
 
   /** The customer may not read the message. */
-  foreignRecords(deaths: readonly DeadLetterNotice[]): DeadLetterNotice[] {
+  foreignRecords(deaths: readonly DeadLetterNotice[], answers = ANSWERS): DeadLetterNotice[] {
     return this.records(deaths).map((death) => {
-      if (death.child === undefined) return this.#reads(death.queue) ? death : withAnswer(death)
+      if (death.child === undefined) return this.#reads(death.queue) ? death : withAnswer(death, answers)
       const { errorStack: _, ...rest } = death
       return rest
     })
@@ -86,11 +90,11 @@ export class CustomerView {
   sentMessage({ consumer: _consumer, client: _client, node: _node, ...sent }: QueuedMessage): QueuedMessage {
     const { lastError, deaths, message } = sent
     const history = historyOf(message)
-    const shownHistory = history && { ...history, deaths: this.foreignRecords(history.deaths) }
+    const shownHistory = history && { ...history, deaths: this.foreignRecords(history.deaths, ANSWERS_TO_SENDER) }
     return {
       ...sent,
-      ...(lastError && { lastError: answerOf(lastError) }),
-      ...(deaths && { deaths: this.foreignRecords(deaths) }),
+      ...(lastError && { lastError: answerOf(lastError, ANSWERS_TO_SENDER) }),
+      ...(deaths && { deaths: this.foreignRecords(deaths, ANSWERS_TO_SENDER) }),
       ...(shownHistory && { message: withHistory(message, shownHistory) ?? encodeMessage(undefined, undefined) }),
     }
   }
@@ -101,14 +105,13 @@ export class CustomerView {
   }
 }
 
-/** A worker answers with an error by throwing a `PermanentError`. */
-function answerOf({ error, errorName }: HandlerError): HandlerError {
-  return errorName === 'PermanentError' && typeof error === 'string' ? { error, errorName } : { error: FAILED }
+function answerOf({ error, errorName }: HandlerError, answers: readonly unknown[]): HandlerError {
+  return answers.includes(errorName) && typeof error === 'string' ? { error, errorName } : { error: FAILED }
 }
 
-function withAnswer<Row extends HandlerError>(row: Row): Row {
+function withAnswer<Row extends HandlerError>(row: Row, answers: readonly unknown[]): Row {
   const { error, errorName: _name, errorStack: _stack, ...rest } = row
-  return error === undefined ? row : ({ ...rest, ...answerOf(row) } as Row)
+  return error === undefined ? row : ({ ...rest, ...answerOf(row, answers) } as Row)
 }
 
 /** A client in another language may have stored any bytes. */

@@ -1,8 +1,9 @@
 /** A backend fails in ways that it has not prepared for, and a customer tries each call that could show how. */
 import { inspect } from 'node:util'
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { Client } from '../../client/client.ts'
-import { type MeshError, PermanentError } from '../../client/index.ts'
+import { type MeshError, PermanentError, topic } from '../../client/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { IdentityProvider } from '../support/identity-provider.ts'
 import { LoopbackMesh } from './mesh.ts'
@@ -55,6 +56,59 @@ it("gives a customer only the handler's own answers, of requests and of streams,
     for (const end of await ends(ann, how))
       expect(end, how).toEqual({ code: 'Remote', message: expect.stringMatching(/': failed$/), cause: {} })
     for (const end of await ends(backend, how)) expect(textOf(end), how).toContain('secret')
+  }
+})
+
+const Order = z.object({ items: z.array(z.object({ quantity: z.number().positive('must be positive') })) })
+const badOrder = { items: [{ quantity: 0 }] }
+const throwing = z.any().transform((): unknown => secretWorker({ body: 0 }))
+
+it("tells a customer which field of its request is invalid, and no other schema's error", async () => {
+  const { backend, ann } = await start()
+  await backend.respond(topic('shop.buy', Order), () => 1)
+  for (const call of [
+    ann.request('shop.buy', badOrder, patient),
+    ann.requestStream('shop.buy', badOrder, patient).next(),
+  ].map(causeOf)) {
+    expect(await call).toMatchObject({
+      message: expect.stringMatching(
+        /: the request does not fit its schema: body.items\[0].quantity: must be positive$/,
+      ),
+      cause: {
+        code: 'Validation',
+        data: { issues: [{ path: ['items', 0, 'quantity'], message: 'must be positive' }] },
+      },
+    })
+  }
+  const huge = { issues: Array(999).fill({ message: '€'.repeat(9999), path: Array(99).fill('€'.repeat(999)) }) }
+  await backend.respond(
+    topic('shop.huge', { '~standard': { version: 1, vendor: 'test', validate: () => huge } }),
+    () => 1,
+  )
+  expect(await causeOf(ann.request('shop.huge', 0, patient))).toHaveProperty('cause.data.issues.length', 10)
+
+  await backend.respond(topic('shop.answer', z.any(), Order), () => badOrder)
+  await backend.respond(topic('shop.throws', throwing), () => 1)
+  await backend.respond('shop.nested', () => backend.request('shop.buy', badOrder, patient))
+  await backend.respond('shop.sends', () => backend.queue('orders', Order).send(badOrder))
+  for (const name of ['shop.answer', 'shop.throws', 'shop.nested', 'shop.sends']) {
+    const hidden = { code: 'Remote', message: expect.stringMatching(/': failed$/), cause: {} }
+    expect(await causeOf(ann.request(name, 0, patient)), name).toEqual(hidden)
+  }
+})
+
+it('tells a customer which field of its job is invalid, but not why a schema has thrown', async () => {
+  const { backend, ann } = await start()
+  const orders = ann.queue('orders')
+  await backend.queue('orders', Order.pipe(throwing)).consume(() => {})
+  const ids = [(await orders.send(badOrder)).id, (await orders.send({ items: [] })).id]
+  await Promise.allSettled(ids.map((id) => orders.result(id)))
+  for (const kept of [results, null]) {
+    await backend.queue('orders').declare({ results: kept })
+    expect(await Promise.all(ids.map((id) => orders.status(id)))).toMatchObject([
+      { errorName: 'SchemaMismatch', error: expect.stringContaining('body.items[0].quantity: must be positive') },
+      { error: 'failed' },
+    ])
   }
 })
 

@@ -12,6 +12,9 @@ export interface HandlerError {
   readonly errorStack?: string | undefined
 }
 
+/** The `errorName` of a message whose body does not fit its consumer's schema. */
+export const SCHEMA_MISMATCH = 'SchemaMismatch'
+
 export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
 /**
  * Why a message was dead-lettered: a consumer `rejected` it, it `failed` too often, its TTL `expired`, or its queue
