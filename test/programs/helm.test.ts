@@ -274,6 +274,20 @@ describe('the chart', { timeout: MINUTES }, () => {
       expect(spec.serviceAccountName).toBe('own')
   })
 
+  it("checks without the nodes' claims, and for a limited time", () => {
+    const shared = everything.extraVolumes[0]
+    const values = { extraVolumes: [shared, { name: 'disk', persistentVolumeClaim: { claimName: 'disk' } }] }
+    expect(checksOf(values).options.spec.volumes).toEqual([shared, { name: 'disk', emptyDir: {} }])
+    expect(render(values).set.spec!.template.spec!.volumes).toEqual(values.extraVolumes)
+    const jobs = render({}, '--is-upgrade').objects.filter(({ kind }) => kind === 'Job')
+    expect(jobs.map(({ spec }) => spec.activeDeadlineSeconds)).toEqual([240, 240])
+  })
+
+  it('requires the Kubernetes that the manual names', () => {
+    expect(() => render({}, '--kube-version=1.33.9')).toThrow('kubeVersion')
+    expect(render({}, '--kube-version=1.34.0-eks-1').set.kind).toBe('StatefulSet')
+  })
+
   it.each<[object, number, string]>([
     [{ nodeOptions: { connectionsMax: 500 } }, 0, 'the options are valid'],
     [{ nodeOptions: { conectionsMax: 500 } }, 2, 'conectionsMax'],
@@ -413,6 +427,19 @@ describe('an API server', { timeout: MINUTES }, () => {
     expect(growing()).toContain('--spare=0')
     helm(['upgrade', ...release, '--no-hooks'], { replicas: 3 })
     expect(growing()).toContain('--spare=1')
+  })
+
+  it('checks under the service account that the chart creates, once it exists', () => {
+    const release = ['mq', CHART, '--namespace', 'account']
+    const values = { serviceAccount: { create: true } }
+    const accounts = () => {
+      const { hooks } = JSON.parse(helm(['upgrade', ...release, '--dry-run=server', '--output=json'], values))
+      return hooks.map(({ manifest }: { manifest: string }) => parse(manifest).spec.template.spec.serviceAccountName)
+    }
+    helm(['install', ...release, '--create-namespace'])
+    expect(accounts()).toEqual([undefined, undefined])
+    helm(['upgrade', ...release, '--no-hooks'], values)
+    expect(accounts()).toEqual(['mq', 'mq'])
   })
 
   it('lets Helm take over the manifest, and upgrade it to more memory and nodes', () => {

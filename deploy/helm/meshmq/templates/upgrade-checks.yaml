@@ -3,15 +3,25 @@ Two Jobs that must pass before Helm changes any object. `helm rollback` and `hel
 Argo CD would also run them before the installation, but it never renders an upgrade.
 */ -}}
 {{- if .Release.IsUpgrade -}}
-{{- /* A service account that this upgrade creates does not exist yet, and the checks need none. */ -}}
+{{- /* A service account that this upgrade creates does not exist yet. The checks then run under the namespace's. */ -}}
 {{- $root := dict "Release" .Release "Values" .Values -}}
 {{- if (.Values.serviceAccount | default dict).create -}}
+{{- if not (lookup "v1" "ServiceAccount" .Release.Namespace (include "meshmq.serviceAccount" .)) -}}
 {{- $_ := set $root "Values" (omit .Values "serviceAccount") -}}
+{{- end -}}
 {{- end -}}
 {{- $resources := dict "limits" (dict "memory" "512Mi") "requests" (dict "cpu" "100m") -}}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" -}}
 {{- $name := printf "%s-options" .Release.Name -}}
 {{- $files := include "meshmq.nodeFiles" . | fromJson -}}
+{{- /* A node may hold a claim or a disk for itself. So the Job gets an empty folder for all but these kinds of volumes. */ -}}
+{{- $volumes := list -}}
+{{- range $files.volumes -}}
+{{- $isShared := pick . "configMap" "secret" "projected" "downwardAPI" "csi" "image" "hostPath" "nfs" -}}
+{{- $volumes = append $volumes (empty $isShared | ternary (dict "name" .name "emptyDir" dict) .) -}}
+{{- end -}}
+{{- /* A Job whose pod cannot start ends by itself, before Helm's default timeout of five minutes. */ -}}
+{{- $deadlineSeconds := 240 -}}
 # Options that no node accepts must not get into the StatefulSet: while the update is halted, a pod that is deleted may
 # come back with them.
 apiVersion: batch/v1
@@ -22,6 +32,7 @@ metadata:
   annotations: {{ toJson $hook }}
 spec:
   backoffLimit: 0
+  activeDeadlineSeconds: {{ $deadlineSeconds }}
   template:
     metadata:
       labels: {{ include "meshmq.labels" (list . $name) }}
@@ -39,7 +50,7 @@ spec:
             {{- include "meshmq.nodeEnv" . | nindent 12 }}
           resources: {{ toJson $resources }}
           volumeMounts: {{ toJson $files.mounts }}
-      volumes: {{ toJson $files.volumes }}
+      volumes: {{ toJson $volumes }}
 ---
 {{- $name = printf "%s-quorum" .Release.Name }}
 {{- /* The check concerns the cluster before the upgrade, which has fewer voters if the upgrade adds some. */}}
@@ -56,6 +67,7 @@ metadata:
 spec:
   # The retries cover an election, and the 30 seconds in which DNS may have the old address of a restarted pod.
   backoffLimit: 2
+  activeDeadlineSeconds: {{ $deadlineSeconds }}
   template:
     {{- include "meshmq.commandPod" (dict "root" $root "name" $name "args" (list "check" "quorum" $spare) "resources" $resources) | nindent 4 }}
 {{- end }}
