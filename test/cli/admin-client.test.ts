@@ -1,6 +1,6 @@
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterEach, expect, it } from 'vitest'
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { fetchAdmin, postAdmin } from '../../node/cli/connect/admin-client.ts'
 
 /** Some of the ports that browsers and `fetch` refuse. */
@@ -55,4 +55,13 @@ it.each([
 ])('a server that %s counts as one that does not answer', async (_, answer) => {
   const url = await serve([0], answer)
   expect(await postAdmin(url, '/cluster/add', {}, 200)).toBeUndefined()
+})
+
+it('a status request waits as long as a command waits to connect', async () => {
+  const url = await serve([0], (_, response) => response.end('{}'))
+  const timeout = vi.spyOn(AbortSignal, 'timeout')
+  onTestFinished(() => timeout.mockRestore())
+  await fetchAdmin(url, '/status')
+  await fetchAdmin(url, '/status', { user: 'ann', password: 'secret' })
+  expect(timeout.mock.calls).toEqual([[3_000], [15_000]])
 })

@@ -18,9 +18,10 @@ export interface AdminAnswer {
   readonly value: unknown
 }
 
-const ANSWER_TIMEOUT_MS = 1_000
-/** The timeout of requests that name a user. The node may hash their password, also an empty one, which is slow. */
-const PASSWORD_TIMEOUT_MS = 10_000
+/** How long a command waits for a node, to connect or for a GET. It is short, because commands are run interactively. */
+export const ANSWER_TIMEOUT_MS = 3_000
+/** That timeout if the node may hash a password, which is slow. Over HTTP it also hashes a named user's empty one. */
+export const PASSWORD_TIMEOUT_MS = 15_000
 /** TCP keep-alive probes stop firewalls from dropping the idle connection of a long membership change. */
 const KEEP_ALIVE_MS = 30_000
 

@@ -11,7 +11,7 @@ import { hintWhile, printNote } from '../io/output.ts'
 import { collectServers, readToken, splitServers, withScheme } from '../io/parse.ts'
 import { promptHidden } from '../io/password-prompt.ts'
 import { stopRequest } from '../process/signals.ts'
-import type { AdminCaller } from './admin-client.ts'
+import { type AdminCaller, ANSWER_TIMEOUT_MS, PASSWORD_TIMEOUT_MS } from './admin-client.ts'
 import { contextNamed, readContexts, type SavedContext } from './context-file.ts'
 
 export interface SessionOptions extends Omit<SavedContext, 'servers'> {
@@ -29,11 +29,6 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
 
 /** The default addresses of `meshmq dev`. */
 const defaultServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
-
-/** This timeout is short, because commands are run interactively. */
-const CONNECT_TIMEOUT_MS = 3_000
-/** The timeout for connecting with a password. It is longer, since password hashing is slow. */
-const PASSWORD_TIMEOUT_MS = 15_000
 
 export function addSessionOptions(command: Command): Command {
   return command
@@ -119,7 +114,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
       connect({
         servers,
         name: 'meshmq-cli',
-        connectTimeoutMs: password === undefined ? CONNECT_TIMEOUT_MS : PASSWORD_TIMEOUT_MS,
+        connectTimeoutMs: password === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS,
         signal: stop,
         logger: { debug() {}, info() {}, warn, error: warn },
         ...(token === undefined ? {} : { token: reread ?? token }),
