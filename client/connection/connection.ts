@@ -381,14 +381,14 @@ export class Connection {
   }
 
   /** The first server of the handover is chosen at random, so that not all clients move to the same one. */
-  #goodbye({ graceMs }: Goodbye): void {
+  #goodbye(goodbye: Goodbye): void {
     if (this.#state !== 'attached' || this.#handover !== undefined || this.#isLeaving) return
     const { servers, logger } = this.#settings
-    logger.info('the node stops', { server: this.#socket!.url, graceMs })
+    logger.info('the node stops', { server: this.#socket!.url, graceMs: goodbye.graceMs })
     const order = handoverOrder(servers.length, this.#socket!, this.#anyOf(servers.length - 1))
     this.#openLeaves = 0
     const callbacks = this.#callbacks
-    this.#handover = new Handover(order, this.#clock, {
+    this.#handover = new Handover(order, goodbye, this.#clock, {
       dial: (server, socketCallbacks) => this.#openServerSocket(server, socketCallbacks),
       pauseSending: (done) => callbacks.pauseSending(done),
       resumeSending: (wasHelloSent) => callbacks.resumeSending(wasHelloSent),

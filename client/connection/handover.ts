@@ -11,11 +11,18 @@
  *    (draining-socket.ts).
  *
  * If a server does not accept the client, sending resumes on the old socket, and the next server is tried. The client's
- * present address comes last, since it may be that of a load balancer.
+ * present address comes last, since it may be that of a load balancer. If the node says so, the client keeps dialing that
+ * address for most of the grace period, since a balancer's health check takes a while to notice the stop.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import { decodeSessionFrame, encodeSessionFrame, type Fault, type Hello } from '../../wire/frames/session.ts'
+import {
+  decodeSessionFrame,
+  encodeSessionFrame,
+  type Fault,
+  type Goodbye,
+  type Hello,
+} from '../../wire/frames/session.ts'
 import type { Clock } from '../base/clock.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import type { ServerSocket, SocketCallbacks } from './server-socket.ts'
@@ -31,10 +38,14 @@ const ATTEMPT_MS = 2_000
  */
 const PAUSE_MS_MAX = 1_000
 /**
- * How often a handover dials the client's present address. A balancer may choose the stopping node again, which refuses
+ * How often a handover dials the client's present address without a pause. A balancer may choose the stopping node again, which refuses
  * at once. If the address is that node's own, these attempts are all that the client wastes.
  */
 const REDIALS_MAX = 6
+/** The share of the grace period for further redials. A client that finds no node needs the rest for its open requests. */
+const REDIAL_SHARE = 0.75
+/** How many further redials are spread over that time, at most. */
+const LATE_REDIALS_MAX = 15
 
 /**
  * Returns the indexes of the servers in the order in which a handover tries them. It begins at the `first` of the other
@@ -71,23 +82,39 @@ export class Handover {
   readonly #clock: Clock
   /** The indexes of the servers that may take the session over, in the order in which they are tried. */
   #servers: number[]
+  readonly #present: number
+  /** When the further redials of the present address are due, in ascending order. */
+  #redialsAtMs: number[]
   #socket: ServerSocket | undefined
   #stage: Stage = 'over'
   #cancelAttempt = () => {}
   #cancelPause = () => {}
 
-  constructor(servers: readonly number[], clock: Clock, callbacks: HandoverCallbacks) {
+  /** If `goodbye` asks for redials, they go to the last of the `servers`. */
+  constructor(servers: readonly number[], goodbye: Goodbye, clock: Clock, callbacks: HandoverCallbacks) {
     this.#servers = [...servers]
+    this.#present = servers.at(-1)!
+    const stepMs = (REDIAL_SHARE * goodbye.graceMs) / LATE_REDIALS_MAX
+    const length = goodbye.redial ? LATE_REDIALS_MAX : 0
+    this.#redialsAtMs = Array.from({ length }, (_, i) => clock.now() + (i + 1) * stepMs)
     this.#clock = clock
     this.#callbacks = callbacks
   }
 
   start(): void {
     const server = this.#servers.shift()
-    if (server === undefined) return this.#callbacks.allFailed()
+    if (server !== undefined) return this.#dial(server)
+    const nowMs = this.#clock.now()
+    this.#redialsAtMs = this.#redialsAtMs.filter((atMs) => atMs > nowMs)
+    const atMs = this.#redialsAtMs.shift()
+    if (atMs === undefined) return this.#callbacks.allFailed()
+    this.#cancelAttempt = this.#clock.setTimer(atMs - nowMs, () => this.#dial(this.#present))
+  }
+
+  #dial(server: number): void {
     this.#stage = 'opening'
     this.#cancelAttempt = this.#clock.setTimer(ATTEMPT_MS, () => {
-      // There is no time to wait for a silent address twice.
+      // There is no time to wait for a silent address six times.
       this.#servers = this.#servers.filter((each) => each !== server)
       this.#failed(new MeshError('NoQuorum', `no welcome within ${ATTEMPT_MS} ms`, { outcome: 'not-applied' }))
     })
@@ -114,6 +141,7 @@ export class Handover {
   release(): { readonly socket: ServerSocket; readonly stage: Stage } | undefined {
     const { socket, stage } = { socket: this.#socket, stage: this.#stage }
     this.#servers.length = 0
+    this.#redialsAtMs.length = 0
     this.#end()
     return socket === undefined ? undefined : { socket, stage }
   }

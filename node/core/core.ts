@@ -184,6 +184,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       generateNonce: options.generateNonce,
       replica: this.replica,
       members: this.members,
+      access: this.access,
       runHere: (operation) => this.operations.run(operation),
     })
     this.#divergenceGuard = new DivergenceGuard({
@@ -461,7 +462,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const onRemoved = (): void => {
       const advice = 'to bring it back, empty its data directory, and start it with the option join'
       const what = `node '${config.id}' was removed from the cluster: ${advice}`
-      if (failsWhenRemoved) this.fail(new MeshError('Precondition', what))
+      // Failing would drop the answer to the operation that has removed this node. The removal is reported again later.
+      if (failsWhenRemoved && !this.forwarded.owesAnswer) this.fail(new MeshError('Precondition', what))
       else this.readiness.onRemoved()
     }
     const onFatal = this.#onFatal
@@ -644,15 +646,17 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   async #drain(): Promise<void> {
     const { clock, config } = this.#options
     const untilMs = clock.now() + config.drainMs
+    const peers = () => this.mesh.peerIds.filter((id) => this.mesh.connected(id))
     await this.replica.handOver()
-    await this.gateway.drain(Math.max(0, untilMs - clock.now()))
-    await this.requests.leave(this.mesh.peerIds.filter((id) => this.mesh.connected(id)))
+    await this.gateway.drain(Math.max(0, untilMs - clock.now()), peers().length > 0)
+    await this.requests.leave(peers())
   }
 
   #leaveMesh(): void {
     this.backups.stop()
     this.bucket.stop()
     this.members.stop()
+    this.forwarded.stop()
     this.operations.stop()
     this.checkpointing.stop()
     this.segments.stop()

@@ -41,7 +41,10 @@ export interface MemberQueriesOptions {
   readonly isConnected: (peer: string) => boolean
   /** The newest machine version that the release of a connected peer knows. */
   readonly versionOf: (peer: string) => number | undefined
-  readonly operations: () => { prepare(operation: string): number; poll(ticket: number): MemberAnswers['poll'] }
+  readonly operations: () => {
+    prepare(operation: string, hasLogin: boolean): MemberAnswers['prepare']
+    poll(ticket: number): MemberAnswers['poll']
+  }
   readonly describeProcess: (() => NodeResources['process']) | undefined
   readonly status: () => NodeStatus
 }
@@ -190,7 +193,7 @@ export class MemberQueries implements Members {
       case 'status':
         return JSON.stringify(status())
       case 'prepare':
-        return this.#options.operations().prepare(query.operation)
+        return this.#options.operations().prepare(query.operation, query.hasLogin)
       case 'poll':
         return this.#options.operations().poll(query.ticket)
       case 'describe':

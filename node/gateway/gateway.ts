@@ -91,7 +91,7 @@ export class Gateway implements ClientEffects {
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
   /** Set while the stopping node waits for its clients to move away. */
-  #draining: { readonly untilMs: number; readonly done: () => void } | undefined
+  #draining: { readonly untilMs: number; readonly hasPeers: boolean; readonly done: () => void } | undefined
   readonly sendBudget: SendBudget
   readonly stallWatch: StallWatch
   readonly #endHeartbeats: () => void
@@ -258,9 +258,10 @@ export class Gateway implements ClientEffects {
 
   /**
    * Notifies all clients to move to another node while their sockets still work, and rejects new clients. Resolves when
-   * no session is attached here according to the log, or after `graceMs`. Call `shut` afterwards.
+   * no session is attached here according to the log, or after `graceMs`. Call `shut` afterwards. `hasPeers` says whether
+   * another node runs, to which a load balancer could send the clients.
    */
-  drain(graceMs: number): Promise<void> {
+  drain(graceMs: number, hasPeers: boolean): Promise<void> {
     const { clock } = this.#options
     this.#closed = { code: 'Draining', message: 'the node is about to stop' }
     return new Promise((resolve) => {
@@ -270,8 +271,8 @@ export class Gateway implements ClientEffects {
         this.#draining = undefined
         resolve()
       }
-      this.#draining = { untilMs: clock.now() + graceMs, done }
-      for (const session of this.#sessions.values()) session.goodbye(graceMs)
+      this.#draining = { untilMs: clock.now() + graceMs, hasPeers, done }
+      for (const session of this.#sessions.values()) session.goodbye(graceMs, hasPeers)
       this.#checkPending()
     })
   }
@@ -517,7 +518,9 @@ export class Gateway implements ClientEffects {
     // The session was attached by log entries that this node skipped when it installed a checkpoint. The client has not
     // received the deliveries of those entries, so send all that are unacknowledged.
     if (this.#isUnclaimed(effect.to)) for (const owed of machine.unackedEffects(session)) client.perform(owed)
-    if (this.#draining !== undefined) client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()))
+    if (this.#draining !== undefined) {
+      client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()), this.#draining.hasPeers)
+    }
   }
 
   #makeSession({ to, lastSequence }: Extract<Effect, { type: 'attached' }>, handshake: Handshake): ClientSession {

@@ -12,6 +12,7 @@ import { refuseUpgrade, WebFrameSocket } from '../net/frame-socket.ts'
 import type { HttpPort } from './http-port.ts'
 import type { Listener } from './listener.ts'
 import { OriginGuard } from './origin-guard.ts'
+import { isOwnAddress } from './own-address.ts'
 
 /**
  * The WebSocket server closes a client's socket at once for a frame above this size. It is a little above the
@@ -57,6 +58,7 @@ export class ClientListener implements Listener {
     this.#server.handleUpgrade(request, socket, head, (accepted) => {
       const frames = new WebFrameSocket(accepted, socket, true)
       frames.limitFirstFrame()
+      frames.isIndirect = !isOwnAddress(host, socket, this.#config)
       const shortage = this.#shortage()
       if (shortage === undefined) return this.#gateway.adopt(frames, { token, identity: socketIdentity(socket) })
       // Reject the client with a fault frame. The client then tries its next server, or reports this reason if no

@@ -49,6 +49,8 @@ export interface FrameSocket {
   readonly openedMs?: number | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
+  /** True if the client has dialed another address than the node's own, such as that of a load balancer. */
+  readonly isIndirect?: boolean
   /** True if `watch` has terminated the socket. The other end may be dead, or only blocked. */
   readonly wasSilent?: boolean
   /** The name of the adapter at the other end. Undefined if the other end is a user of the SDK. */
@@ -113,6 +115,7 @@ export class WebFrameSocket implements FrameSocket {
   readonly #writer: FrameWriter
 
   wasSilent = false
+  isIndirect = false
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
 

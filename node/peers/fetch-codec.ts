@@ -161,7 +161,8 @@ function readMemberQuery(value: unknown): MemberQuery {
   if (kind === 'followed') return { kind, streams: list(streams).map(count) }
   if (kind === 'search' && typeof text === 'string') return { kind, text, ...(withNames === true && { withNames }) }
   if (kind === 'requests' && typeof text === 'string') return { kind, text }
-  if (kind === 'prepare' && typeof operation === 'string') return { kind, operation }
+  if (kind === 'prepare' && typeof operation === 'string')
+    return { kind, operation, hasLogin: fields.hasLogin === true }
   if (kind === 'poll' && typeof ticket === 'number') return { kind, ticket }
   if (kind === 'redisClients' && (user === null || typeof user === 'string')) return { kind, user }
   if (kind === 'scriptDigest' && typeof clusterId === 'string') return { kind, clusterId, index: count(index) }

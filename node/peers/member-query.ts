@@ -11,8 +11,11 @@ export type MemberQuery =
   | { readonly kind: 'requests'; readonly text: string }
   /** Asks for the member's status. */
   | { readonly kind: 'status' }
-  /** Asks the leader for a ticket for this cluster operation, which is JSON (core/forwarded-operations.ts). */
-  | { readonly kind: 'prepare'; readonly operation: string }
+  /**
+   * Asks the leader for a ticket for this cluster operation, which is JSON (core/forwarded-operations.ts). `hasLogin` is
+   * false if the caller needed none at the asking member.
+   */
+  | { readonly kind: 'prepare'; readonly operation: string; readonly hasLogin: boolean }
   /** Starts the ticket's operation unless it has begun, and asks for its state. */
   | { readonly kind: 'poll'; readonly ticket: number }
 
@@ -37,6 +40,7 @@ export interface MemberAnswers extends management.MemberAnswers {
   readonly requests: MemberRequests
   /** The JSON of `/status`. */
   readonly status: string
-  readonly prepare: number
+  /** The ticket, or null if the leader requires a login that the caller lacks. */
+  readonly prepare: number | null
   readonly poll: OperationState
 }

@@ -203,7 +203,7 @@ class Scene {
 
   drained(graceMs = 5_000): { isOver: boolean } {
     const state = { isOver: false }
-    void this.gateway.drain(graceMs).then(() => {
+    void this.gateway.drain(graceMs, true).then(() => {
       state.isOver = true
     })
     return state

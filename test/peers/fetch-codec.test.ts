@@ -33,7 +33,7 @@ const memberQueries: OneOfEach<MemberQuery, 'kind'> = {
   close: { session: 4096, epoch: 4097 },
   followed: { streams: [3, 5] },
   requests: { text: 'price' },
-  prepare: { operation: '{"what":"upgrade"}' },
+  prepare: { operation: '{"what":"upgrade"}', hasLogin: true },
   poll: { ticket: 2 ** 50 },
 }
 

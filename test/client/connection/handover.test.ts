@@ -20,11 +20,11 @@ function collect(statuses: AsyncIterable<Status>): Status[] {
 }
 
 /** Makes the node send `goodbye`, and returns its socket. The test drives all further steps. */
-async function goodbye({ node, clock }: Pick<Scene, 'node' | 'clock'>): Promise<ScriptedSocket> {
+async function goodbye({ node, clock }: Pick<Scene, 'node' | 'clock'>, redial = false): Promise<ScriptedSocket> {
   const old = node.socket
   node.auto.open = false
   node.auto.welcome = false
-  old.goodbye()
+  old.goodbye(5_000, redial)
   await clock.settle()
   return old
 }
@@ -341,6 +341,50 @@ describe('a client behind a balancer', () => {
     await clock.settle()
     expect(node.leaves).toEqual([{ ends: false }, { ends: false }])
     expect(events).toMatchObject([{ type: 'connected' }])
+  })
+
+  /** The balancer sends every connection to the stopping node for this long. */
+  async function lags(scene: Scene, ms: number): Promise<ScriptedSocket> {
+    const { node, clock } = scene
+    const old = await goodbye(scene, true)
+    const refused = new Set([old])
+    for (const untilMs = clock.now() + ms; clock.now() < untilMs; await clock.advance(50)) {
+      while (!refused.has(node.socket)) {
+        refused.add(node.socket)
+        node.socket.break()
+        await clock.settle()
+      }
+    }
+    return old
+  }
+
+  it('stays on the old socket until the health check has noticed the stop', async () => {
+    const scene = await behind()
+    const events = collect(scene.client.status())
+    const old = await lags(scene, 3_000)
+    expect(scene.node.leaves).toEqual([])
+    await opens(scene)
+    old.parted()
+    await scene.clock.settle()
+    scene.node.socket.welcome()
+    await scene.clock.settle()
+    expect(events).toMatchObject([{ type: 'connected' }])
+  })
+
+  it('keeps the last quarter of the grace period for its open requests', async () => {
+    const scene = await behind()
+    await lags(scene, 3_800)
+    expect(scene.node.sockets).toHaveLength(1 + 6 + 15)
+    expect(scene.node.leaves).toEqual([{ ends: true }])
+  })
+
+  it('dials no more once it is closed', async () => {
+    const scene = await behind()
+    await lags(scene, 100)
+    const closing = scene.client.close()
+    await scene.clock.advance(5_000)
+    await closing
+    expect([scene.node.sockets.length, scene.clock.timers]).toEqual([1 + 6, 0])
   })
 })
 

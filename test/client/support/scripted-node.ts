@@ -108,8 +108,8 @@ export class ScriptedSocket {
   }
 
   /** Announces that the node is about to stop. */
-  goodbye(graceMs = 5_000): void {
-    this.say(FrameKind.goodbye, { graceMs })
+  goodbye(graceMs = 5_000, redial = false): void {
+    this.say(FrameKind.goodbye, { graceMs, ...(redial && { redial }) })
   }
 
   parted(): void {
