@@ -156,7 +156,9 @@ export class AdmissionQueue<T extends Queued<T>> {
   }
 
   /** Whether a request that has waited can still be answered in time. One that has hardly waited gets its chance. */
-  isWorthStarting(leftMs: number, waitedMs: number, nowMs: number): boolean {
+  isWorthStarting({ customer }: T, leftMs: number, waitedMs: number, nowMs: number): boolean {
+    // The average is then that of another customer's requests, which would also get the slot.
+    if (this.#deferring.size > 0 && !customer?.deferred?.size) return leftMs > 0
     const neededMs = Math.min(SERVICE_MARGIN * this.#service.ms + WAIT_MARGIN * waitedMs, waitedMs)
     return leftMs > neededMs || this.#overloaded(leftMs + waitedMs, nowMs)
   }

@@ -27,7 +27,7 @@ import type { SessionContext } from '../publish/session-context.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { ChunkSender, SLICE_MS } from './chunk-sender.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
-import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf, reply } from './reply.ts'
+import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
 export const OPEN_MAX = 16_384
@@ -47,6 +47,9 @@ const CHECK_GAP_MS = 10
  */
 const CLAIM_MS = 500
 const CLAIM_SHARE = 0.25
+
+/** A customer's cancelled stream loses its slot after this many checks, since a generator that waits cannot be ended. */
+const CANCELLED_CHECKS_MAX = 3
 
 const BUSY: NoReply = { unseen: true, busy: true }
 
@@ -154,7 +157,8 @@ export class IncomingRequests {
       if (admission.queued > 0) this.#backlogged.add(responder)
       const waitedMs = nowMs - request.arrivedMs
       const leftMs = request.leftMs - waitedMs
-      const isInTime = request.stream === undefined ? admission.isWorthStarting(leftMs, waitedMs, nowMs) : leftMs > 0
+      const isInTime =
+        request.stream === undefined ? admission.isWorthStarting(request, leftMs, waitedMs, nowMs) : leftMs > 0
       if (isInTime) nowMs = this.#start(request, nowMs)
       else this.#decline(request, BUSY)
     }
@@ -171,6 +175,7 @@ export class IncomingRequests {
       }
     }
     request.startMs = nowMs
+    request.hasSlot = true
     admission.started(request, nowMs)
     const isDone = this.#run(request)
     const afterMs = this.#context.clock.now()
@@ -266,7 +271,7 @@ export class IncomingRequests {
     if (cancelledBy !== undefined)
       deadlineMs = cancelledBy.code === 'Timeout' ? Math.min(deadlineMs, nowMs) : Number.POSITIVE_INFINITY
     // The duration of a stream depends on its reader, and says nothing about the next one.
-    responder.admission.ended(request, request.stream === undefined ? startMs : undefined, nowMs)
+    if (request.hasSlot) responder.admission.ended(request, request.stream === undefined ? startMs : undefined, nowMs)
     if (load > 0) responder.admission.learned!.ended(startMs, load, deadlineMs, nowMs)
     this.open.remove(request)
   }
@@ -277,12 +282,15 @@ export class IncomingRequests {
     this.open.remove(request)
   }
 
-  /** A handler that has begun keeps its slot until it returns. */
+  /** A handler that has begun keeps its slot until it returns, except for that of a customer's stream (`#takeSlot`). */
   #cancel(request: OpenRequest | undefined, reason: () => MeshError): void {
     if (request === undefined || !request.isOpen || request.cancelledBy !== undefined) return
     if (request.task === undefined) this.open.remove(request)
     else if (request.stream?.hasEnded) this.#finish(request)
-    else request.cancel(reason())
+    else {
+      if (request.stream !== undefined) request.stream.silentChecks = 0
+      request.cancel(reason())
+    }
   }
 
   #check(nowMs: number): number {
@@ -293,13 +301,21 @@ export class IncomingRequests {
     const claims = new Map<Served, number>()
     for (const request of this.open.all()) {
       const { stream, isQueued } = request
-      if (!request.isOpen || request.cancelledBy !== undefined) continue
+      if (!request.isOpen) continue
+      if (request.cancelledBy !== undefined) {
+        if (stream === undefined || request.customer === undefined || !request.hasSlot) continue
+        if (checksSilence) this.#takeSlot(request, stream, nowMs)
+        nextMs = Math.min(nextMs, this.#silenceCheckMs)
+        continue
+      }
       const dueMs = isQueued ? request.arrivedMs + WAIT_SHARE_MAX * request.leftMs : request.deadlineMs
       if (dueMs <= nowMs && isQueued) this.#decline(request, BUSY)
       else if (dueMs <= nowMs) this.#cancel(request, timedOut)
-      else if (stream && checksSilence && ++stream.silentChecks * FEEDBACK_MS > STREAM_SILENCE_MS)
-        this.#cancel(request, callerLeft)
-      else nextMs = Math.min(nextMs, dueMs, stream ? this.#silenceCheckMs : dueMs)
+      else {
+        if (stream && checksSilence && ++stream.silentChecks * FEEDBACK_MS > STREAM_SILENCE_MS)
+          this.#cancel(request, callerLeft)
+        nextMs = Math.min(nextMs, dueMs, stream ? this.#silenceCheckMs : dueMs)
+      }
       const { responder } = request
       if (!responder.admission.claimsSlot(request)) continue
       if (claimMsOf(request) <= nowMs) {
@@ -310,6 +326,14 @@ export class IncomingRequests {
     }
     for (const [responder, count] of claims) this.#reclaim(responder, count)
     return Math.max(nextMs, nowMs + CHECK_GAP_MS)
+  }
+
+  /** The request stays open until its handler ends, so the limit on open requests bounds the handlers without a slot. */
+  #takeSlot(request: OpenRequest, stream: ChunkSender, nowMs: number): void {
+    if (++stream.silentChecks < CANCELLED_CHECKS_MAX) return
+    request.hasSlot = false
+    request.responder.admission.ended(request, undefined, nowMs)
+    this.#startQueued()
   }
 
   /** Ends up to `count` streams of the customer that is over its share. Its other handlers end by themselves. */
@@ -380,10 +404,7 @@ export class IncomingRequests {
 /** Runs the handler of a request for a stream. An answer that is no stream becomes the only chunk. */
 async function produce({ responder, message }: OpenRequest, stream: ChunkSender): Promise<void> {
   const answer = await responder.handler(message)
-  // A `reply` is never split.
-  const iterator = isStreamed(answer)
-    ? iteratorOf(answer)
-    : [answer instanceof Uint8Array ? reply(answer) : answer].values()
+  const iterator = isStreamed(answer) ? iteratorOf(answer) : [answer].values()
   const { correlationId } = message
   await stream.produce(iterator, (chunk) => encodeAnswer(chunkOf(chunk), correlationId))
 }

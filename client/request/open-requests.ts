@@ -26,6 +26,7 @@ export class OpenRequest implements ParentRequest, Queued<OpenRequest> {
   /** When the queued request last had another customer's stream ended, or else when it arrived. */
   claimedMs: number
   startMs = 0
+  hasSlot = false
   /** The responder's load when this handler began, if a learned limit counts it. Otherwise 0. */
   load = 0
   /** Set once the handler has begun. */

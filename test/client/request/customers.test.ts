@@ -5,6 +5,7 @@ import type { RequestHandler } from '../../../client/index.ts'
 import { AdmissionQueue, type Queued } from '../../../client/request/admission-queue.ts'
 import { OPEN_MAX } from '../../../client/request/incoming-requests.ts'
 import { FrameKind } from '../../../wire/frame.ts'
+import { Ending, FEEDBACK_MS } from '../../../wire/frames/requests.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
 import { fc, runs } from '../../support/property.ts'
 import { connected } from '../support/scene.ts'
@@ -185,4 +186,37 @@ it('gives a customer more than its share only while all who wait have theirs, an
   await fc.assert(fc.property(fc.integer({ min: 1, max: 7 }), fc.array(step, { size: 'medium' }), check), {
     numRuns: runs(1_000),
   })
+})
+
+it("does not judge a request by the duration of another customer's", async () => {
+  const { clock, started, ask, failed } = await responder(2, ({ body }) =>
+    sleep(clock, body.startsWith('ann') ? 4_000 : 5),
+  )
+  await ask('ann', 40)
+  await clock.advance(40_500)
+  await ask('bob', 1, 5_000)
+  await clock.advance(4_000)
+  expect([started.includes('bob1'), failed()]).toEqual([true, []])
+})
+
+it("takes the slots of a customer's cancelled streams whose generators still wait", async () => {
+  const { promise: change, resolve } = Promise.withResolvers<void>()
+  const { node, clock, started, ask } = await responder(2, async function* () {
+    yield 'a row'
+    await change
+  })
+  await ask('ann', 2, HOUR_MS, WINDOW_BYTES)
+  node.socket.say(
+    FrameKind.feedback,
+    ['ann1', 'ann2'].map((token) => [token, Ending.aborted]),
+  )
+  await ask('ann', 4, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(1_000)
+  expect(started).toEqual(['ann1', 'ann2'])
+  await clock.advance(3 * FEEDBACK_MS)
+  expect(started).toEqual(['ann1', 'ann2', 'ann3', 'ann4'])
+  // Their late end frees no second slot.
+  resolve()
+  await clock.settle()
+  expect(started).toHaveLength(4)
 })

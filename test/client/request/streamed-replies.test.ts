@@ -329,11 +329,12 @@ describe('bytes above the limit of a chunk', () => {
   it('are split, whatever their source, while bytes that fit stay whole', async () => {
     const { caller, service } = await services()
     await service.respond('blob', () => new Blob([bytes]).stream())
+    await service.respond('plain', () => bytes)
     await service.respond('relay', () => service.requestStream('blob', 0))
     await service.respond('chunks', async function* () {
       yield* [fitting, tooLarge]
     })
-    for (const name of ['blob', 'relay'])
+    for (const name of ['blob', 'plain', 'relay'])
       expect(Buffer.concat((await read(caller.requestStream(name, 0))) as Buffer[]).equals(bytes), name).toBe(true)
     const lengths = ((await read(caller.requestStream('chunks', 0))) as Buffer[]).map(({ length }) => length)
     expect(lengths).toEqual([fitting.length, 262_144, 262_144, 262_144, 262_144])
@@ -341,10 +342,9 @@ describe('bytes above the limit of a chunk', () => {
 
   it('fail as a reply, which is one message', async () => {
     const { caller, service } = await services()
-    await service.respond('plain', () => tooLarge)
     await service.respond('wrapped', async function* () {
       yield reply(tooLarge)
     })
-    for (const name of ['plain', 'wrapped']) expect(await read(caller.requestStream(name, 0))).toEqual(['Remote'])
+    expect(await read(caller.requestStream('wrapped', 0))).toEqual(['Remote'])
   })
 })
