@@ -30,6 +30,8 @@ const OPEN_QUERIES_MAX = 512
 /** The node's speed is known once it has answered `OPEN_QUERIES_MAX` queries this many times, over this share of the timeout. */
 const ROUNDS_MIN = 2
 const MEASURED_SHARE_MIN = 1 / 4
+/** Of the queries that fail together, this many get an error with their own caller's stack. */
+const OWN_ERRORS_MAX = 100
 
 export interface QueryOptions {
   readonly timeoutMsMax?: number | undefined
@@ -166,11 +168,9 @@ export class Queries {
     if (rounds === 0) progress.startMs = nowMs
     if (rounds < ROUNDS_MIN || nowMs - progress.startMs < this.#timeoutMs * MEASURED_SHARE_MIN) return
     const lastAnswerMs = () => nowMs + roundMs * (1 + Math.floor(this.#backlogCount / OPEN_QUERIES_MAX))
-    while (backlog.size > 0 && (!backlog.last!.isInBacklog || backlog.last!.deadlineMs < lastAnswerMs())) {
-      const { query } = backlog.pop()!
-      const message = `${subjectOf(query)}: more queries are waiting than the node can answer in time`
-      this.#reject(query.id, new MeshError('Overloaded', message, { outcome: 'not-applied' }))
-    }
+    const refuse = this.#rejecter(overloaded)
+    while (backlog.size > 0 && (!backlog.last!.isInBacklog || backlog.last!.deadlineMs < lastAnswerMs()))
+      refuse(backlog.pop()!)
   }
 
   #encode(query: Query): Uint8Array | undefined {
@@ -218,6 +218,20 @@ export class Queries {
     if (waiting !== undefined) rejectWithCaller(waiting.resolve as (rejected: Promise<never>) => void, error)
   }
 
+  /** Returns a function for rejecting many queries at once. Stack traces are dear, so equal queries soon share an error. */
+  #rejecter(errorOf: (waiting: Waiting) => MeshError): (waiting: Waiting) => void {
+    const shared = new Map<string, Promise<never>>()
+    let count = 0
+    return (waiting) => {
+      const { query, isSent } = waiting
+      if (!this.#waiting.has(query.id)) return
+      if (++count <= OWN_ERRORS_MAX) return this.#reject(query.id, errorOf(waiting))
+      const key = `${isSent} ${subjectOf(query)}`
+      if (!shared.has(key)) shared.set(key, Promise.reject(errorOf(waiting)))
+      this.#take(query.id)!.resolve(shared.get(key) as never)
+    }
+  }
+
   #take(id: number): Waiting | undefined {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined) return undefined
@@ -230,9 +244,10 @@ export class Queries {
 
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const [id, waiting] of this.#waiting) {
+    const reject = this.#rejecter((waiting) => this.#timedOut(waiting))
+    for (const waiting of this.#waiting.values()) {
       if (waiting.deadlineMs > nowMs) earliestMs = Math.min(earliestMs, waiting.deadlineMs)
-      else this.#reject(id, this.#timedOut(waiting))
+      else reject(waiting)
     }
     return earliestMs
   }
@@ -243,6 +258,11 @@ export class Queries {
     const { code, message } = this.#context.problem(true)
     return new MeshError(code, `${subject}: not sent in time; ${message}`, { outcome: 'not-applied' })
   }
+}
+
+function overloaded({ query }: Waiting): MeshError {
+  const message = `${subjectOf(query)}: more queries are waiting than the node can answer in time`
+  return new MeshError('Overloaded', message, { outcome: 'not-applied' })
 }
 
 function subjectOf({ what, name }: Query): string {
