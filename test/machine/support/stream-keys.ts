@@ -36,7 +36,9 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
   expectEqual(store.keys('', 0), { keys: values.map(([key]) => key) })
   for (const [key, value] of values) {
     const row = store.get(key)!
-    expectFields({ ...row, expiresMs: machine.inspect(({ downtime }) => downtime.expiryOf(row)) }, value)
+    // After an outage, the model's time of expiry may be before the machine's time began.
+    const expected = { ...value, expiresMs: Math.max(0, value.expiresMs) }
+    expectFields({ ...row, expiresMs: machine.inspect(({ downtime }) => downtime.expiryOf(row)) }, expected)
   }
   const placeOf = (offset: number) => {
     const { index, position, isTombstone } = messages[offset]!
