@@ -11,7 +11,7 @@ export const MESSAGE_OVERHEAD_BYTES = 64
  * The usage of one message in one queue. It is immutable, and messages of equal quota owner and size may share it.
  */
 export interface MessageUsage {
-  /** A user, or one of its principals. */
+  /** A user, one of its principals, or the name for what a customer has received (received.ts). */
   readonly quotaOwner: string
   /** 0 if the message counts toward no quota. The usage then only names the customer whose turn its key shares. */
   readonly bytes: number

@@ -1,5 +1,6 @@
 /** Counters by name, mostly of what each user has toward its quotas. */
 import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
+import { isReceived, principalOf } from './received.ts'
 
 /** A counter for each name. The empty name is not counted, and a count of 0 takes no memory. */
 export class Tally {
@@ -35,7 +36,9 @@ export class Tally {
 
 /** A counter for each user, which sums its principals. Each principal with claims also has a counter of its own. */
 export class UserTally extends Tally {
-  readonly byPrincipal = new Tally()
+  readonly byPrincipal = new Tally(principalOf)
+  /** The part of `byPrincipal` that is not in the user's counter (received.ts). */
+  readonly received = new Tally(principalOf)
 
   constructor() {
     super(userNameOf)
@@ -45,10 +48,12 @@ export class UserTally extends Tally {
   addAll(other: UserTally): void {
     for (const [user, count] of other) super.add(user, count)
     for (const [principal, count] of other.byPrincipal) this.byPrincipal.add(principal, count)
+    for (const [principal, count] of other.received) this.received.add(principal, count)
   }
 
   override add(key: string, change: number): void {
-    super.add(key, change)
+    if (isReceived(key)) this.received.add(key, change)
+    else super.add(key, change)
     if (hasClaims(key)) this.byPrincipal.add(key, change)
   }
 }

@@ -20,6 +20,7 @@ import {
   withUsage,
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
+import { isReceived, principalOf, receivedBy } from '../base/received.ts'
 import { hasIncompleteChild, hasParentOrCancelledJob } from '../flows/returns.ts'
 import { trackFailures } from '../flows/tracking.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
@@ -164,23 +165,32 @@ export function makeDeadLetters(
 /**
  * Charges a dead letter to the creator of the queue in which the message failed (ADR 49). If the creator has no quota,
  * the previous quota owner stays charged, provided that this owner may read the queue. Without that rule, a user could
- * fill the disks by publishing messages and then rejecting them. A customer stays charged even if it may not read the
- * queue, since it can send what the worker rejects (ADR 88).
+ * fill the disks by publishing messages and then rejecting them.
+ *
+ * A customer's charge passes only to another customer, since it can send what a worker rejects (ADR 88). What another
+ * user has sent to a customer's queue counts only toward that customer's share: refusing the other customers would not
+ * slow its sender down.
  */
 function countedAsDeadLetter(state: State, queue: Queue, metadata: MessageMetadata): MessageMetadata {
   if (!state.rules.countsDeadLettersForCreator) return metadata
   const creator = accountOf(state, queue.creator)
   const usage = metadata.usage?.bytes === 0 ? undefined : metadata.usage
   const customer = metadata.usage?.customer
-  const user = userNameOf(usage?.quotaOwner ?? '')
-  if (user !== creator && hasDiskQuota(state, creator)) {
+  const owner = usage?.quotaOwner ?? ''
+  const user = userNameOf(principalOf(owner))
+  const isOfCustomer = state.rules.widensShares && hasClaims(owner)
+  const chargedTo = (quotaOwner: string, isQueued: boolean) => {
     const { bytes } = usage ?? usageInQueue(state, creator, metadata.bytes)!
-    return withUsage(metadata, state.usage.ofMessage(creator, bytes, customer, true))!
+    return withUsage(metadata, state.usage.ofMessage(quotaOwner, bytes, customer, isQueued))!
+  }
+  const isOfSameUser = user === userNameOf(creator)
+  if (hasDiskQuota(state, creator)) {
+    if (hasClaims(creator)) return chargedTo(isOfSameUser && !isReceived(owner) ? creator : receivedBy(creator), true)
+    if (!isOfSameUser && !isOfCustomer) return chargedTo(creator, true)
   }
   if (usage === undefined) return metadata
-  const mayFree = user === userNameOf(creator) || mayAnyPrincipalRead(state, user, queue.name)
-  if (state.rules.widensShares && hasClaims(usage.quotaOwner))
-    return withUsage(metadata, state.usage.ofMessage(usage.quotaOwner, usage.bytes, customer, mayFree))!
+  const mayFree = isOfSameUser || mayAnyPrincipalRead(state, user, queue.name)
+  if (isOfCustomer) return chargedTo(owner, mayFree)
   return mayFree
     ? metadata
     : { ...metadata, usage: customer === undefined ? undefined : state.usage.ofMessage(customer, 0, customer) }

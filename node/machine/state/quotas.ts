@@ -67,7 +67,10 @@ export function quotaRejection(
 
 /** Names the customer's dead letters for a refusal, since it usually cannot see them. Returns '' if it has none. */
 function deadLettersOf({ rules, usage }: State, quota: Quota, customer = ''): string {
-  const count = rules.widensShares && quota === 'diskBytes' ? usage.deadLetters.of(customer) : 0
+  const all = rules.widensShares ? usage.deadLetters.of(customer) : 0
+  // Its failed orders have left `queuedMessages`, but what it has received has not.
+  const queued = quota === 'queuedMessages' ? Math.min(all, usage.queuedMessages.received.of(customer)) : 0
+  const count = quota === 'diskBytes' ? all : queued
   return count === 0 ? '' : deadLetterAdvice(count)
 }
 

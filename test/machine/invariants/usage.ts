@@ -17,6 +17,8 @@ import { VALUE_STORE } from '../../../wire/redis/operations.ts'
 import { sumOf } from '../model/capacity.ts'
 
 const OVERHEAD = 64
+/** Begins the quota owner of what counts only toward a customer's share. Checkpoints store it. */
+const RECEIVED = '>'
 const UNSHARED: readonly Quota[] = ['redisGroups', 'redisConsumers', 'redisPendingEntries']
 const RECOUNTED: readonly Quota[] = ['keys', 'storeBytes', 'partitions', ...LATER_QUOTAS]
 
@@ -26,7 +28,10 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
   const users = new Set(
     [...state.users, ...[...state.usage.diskBytes].map(([name]) => ({ name }))].map(({ name }) => name),
   )
-  const add = (user: string | undefined, quota: Quota, more: number) => user && counts[quota]!.add(user, more)
+  const add = (user: string | undefined, quota: Quota, more: number) => {
+    if (!user?.startsWith(RECEIVED)) return counts[quota]!.add(user ?? '', more)
+    for (const tally of [counts[quota]!.byPrincipal, counts[quota]!.received]) tally.add(user.slice(1), more)
+  }
   const addLogged = ({ quotaOwner, bytes, count, reserved }: LoggedRange) => {
     add(quotaOwner, 'queuedMessages', reserved?.messages ?? 0)
     add(quotaOwner, 'diskBytes', reserved?.bytes ?? bytes + OVERHEAD * count)
@@ -108,7 +113,7 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
     if (bytes === 0) continue
     add(quotaOwner, 'queuedMessages', metadata!.isDead && !isQueuedWhenDead ? 0 : count)
     add(quotaOwner, 'diskBytes', count * bytes)
-    if (metadata!.isDead && hasClaims(quotaOwner)) deadLetters.add(quotaOwner, count)
+    if (metadata!.isDead && hasClaims(quotaOwner)) deadLetters.add(quotaOwner.replace(/^>/, ''), count)
   }
   if (`${[...deadLetters].sort()}` !== `${[...state.usage.deadLetters].sort()}`) yield "the customers' dead letters"
   for (const { quotaOwner, jobs, resultBytes } of state.flows.byId.values()) {
@@ -121,6 +126,10 @@ export function* usageViolations(state: State, consumers: Iterable<Consumer>): I
       const [used, count] = [usedByCustomer(state, customer, quota), byPrincipal.of(customer)]
       if (used !== count) yield `the ${quota} of '${customer}', counted as ${used} instead of ${count}`
     }
+  }
+  for (const quota of ['diskBytes', 'queuedMessages'] as const) {
+    const [counted, recounted] = [state.usage[quota], counts[quota]!].map(({ received }) => `${[...received].sort()}`)
+    if (counted !== recounted) yield `the ${quota} that customers have received, ${counted} instead of ${recounted}`
   }
   for (const user of users) {
     const sessions = [...state.sessions.values()].filter((each) => userNameOf(each.user) === user)

@@ -216,7 +216,7 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
 
 /**
  * From version 7 on, the creator of the queue is the quota owner. If it has no quota, a quota owner who may read the queue goes on
- * paying. From version 11 on, so does every customer.
+ * paying. From version 11 on, so does every customer, also if the creator has a quota but is no customer.
  */
 export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>) {
   const { queue } = message
@@ -224,16 +224,19 @@ export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, '
   const usage = message.usage?.bytes === 0 ? undefined : message.usage
   const creator = accountOf(model, queue.creator)
   const customer = message.usage?.customer
-  if (hasDiskQuota(model, creator) && nameOf(usage?.quotaOwner) !== creator)
+  const isOfCustomer = model.machineVersion >= 11 && isCustomer(usage?.quotaOwner ?? '')
+  const isOfOtherUser = nameOf(usage?.quotaOwner) !== nameOf(creator)
+  if (hasDiskQuota(model, creator) && (isCustomer(creator) || (isOfOtherUser && !isOfCustomer)))
     return {
       quotaOwner: creator,
       customer,
+      isReceived: isCustomer(creator) && (isOfOtherUser || usage?.isReceived === true),
       bytes: (usage ?? messageUsageOf(model, creator, sizeOnLeaving(message))!).bytes,
     }
   if (usage === undefined) return message.usage
   const mayFree =
     nameOf(usage.quotaOwner) === nameOf(creator) || mayOwnerRead(model, nameOf(usage.quotaOwner), queue.name)
-  if (model.machineVersion >= 11 && isCustomer(usage.quotaOwner)) return { ...usage, leavesQueued: !mayFree }
+  if (isOfCustomer) return { ...usage, leavesQueued: !mayFree }
   return mayFree ? usage : usageOfKey(model, customer)
 }
 

@@ -82,7 +82,10 @@ function exceedsShare(model: ModelState, customer: string, quota: Quota, count: 
     0,
     usageOf(model, customer)[quota] - (allowance && most >= allowance.limit ? allowance.amount : 0),
   )
-  const ofOthers = usageOf(model, nameOf(customer))[quota] - own
+  const received = queuedUsages(model).filter((each) => each.isReceived && each.quotaOwner === customer)
+  const amounts = received.map(({ bytes, isQueued }) => (quota === 'diskBytes' ? bytes : Number(isQueued)))
+  const ofShareOnly = OF_MESSAGES.includes(quota) ? sumOf(amounts) : 0
+  const ofOthers = usageOf(model, nameOf(customer))[quota] - (own - ofShareOnly)
   return own + count > Math.ceil((most - ofOthers) / 2)
 }
 
@@ -91,6 +94,10 @@ function queuedUsages({ messages, streams }: ModelState) {
   return [...messages, ...waiting].flatMap(({ usage, isDead }) =>
     usage?.bytes ? { ...usage, isQueued: !(isDead && usage.leavesQueued) } : [],
   )
+}
+
+function queuedUsagesOf(model: ModelState, user: string) {
+  return queuedUsages(model).filter((each) => isOf(user, each.quotaOwner) && (isCustomer(user) || !each.isReceived))
 }
 
 /** No log is long enough for the machine to sum several appends to a stream in one span. */
@@ -105,7 +112,7 @@ function diskBytesOf(model: ModelState, user: string): number {
       : stream.partitions.flatMap(({ messages, first }) => messages.slice(first))),
   ])
   return (
-    sumOf(queuedUsages(model).map((usage) => (isOf(user, usage.quotaOwner) ? usage.bytes : 0))) +
+    sumOf(queuedUsagesOf(model, user).map(({ bytes }) => bytes)) +
     sumOf(logged.map(({ quotaOwner, bytes }) => (isOf(user, quotaOwner) ? bytes + OVERHEAD : 0)))
   )
 }
@@ -198,7 +205,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
       model.bindings.filter((each) => isOf(user, ownerOfBinding(model, each))).length,
     consumers: model.consumers.filter((each) => isOf(user, each.user)).length,
     responders: model.listeners.filter(({ session }) => isOf(user, session.user)).length,
-    queuedMessages: queuedUsages(model).filter(({ quotaOwner, isQueued }) => isQueued && isOf(user, quotaOwner)).length,
+    queuedMessages: queuedUsagesOf(model, user).filter(({ isQueued }) => isQueued).length,
     delayedMessages: model.streams
       .flatMap(({ delayed }) => delayed)
       .filter(({ message }) => isOf(user, message.quotaOwner)).length,

@@ -108,6 +108,8 @@ export interface ModelUsage {
   readonly customer?: string | undefined
   /** Whether it leaves `queuedMessages` as a dead letter. */
   readonly leavesQueued?: boolean
+  /** Whether it counts only toward the share of its customer, and not toward the user's quota. */
+  readonly isReceived?: boolean
 }
 
 export interface ModelTrail {

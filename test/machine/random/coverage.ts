@@ -66,6 +66,7 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a dead letter counts toward a quota': ({ isDead, usage }) => isDead && usage !== undefined,
   "a customer's dead letter counts only toward diskBytes": ({ isDead, usage }) =>
     isDead && !!usage?.leavesQueued && usage.bytes > 0,
+  "a dead letter counts only toward a customer's share": ({ usage }) => usage?.isReceived === true,
   'a key shares the turn of a customer': ({ key, usage }) => key !== undefined && usage?.customer !== undefined,
   'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
   'a dead letter was dead-lettered again': ({ deaths }) => deaths.length > 1,

@@ -141,6 +141,24 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
     ],
   },
   {
+    reaches: /toward a customer's share/,
+    entries: [
+      entry(function* ({ control, publish }, model) {
+        const rights = { queues: ['own.{{sub}}'] }
+        yield control({ type: 'setUser', user: 'pages', rights, quotas: { queuedMessages: 4 } })
+        const pages = [yield* newSender(model, 'pages sub=c'), yield* newSender(model, 'pages sub=y')]
+        yield pages[0]!.control({ type: 'declareQueue', queue: 'own.c' })
+        yield pages[1]!.control({ type: 'declareQueue', queue: 'own.y' })
+        yield control({ type: 'configureQueue', queue: 'own.c', settings: { maxLength: 1, overflow: 'drop-oldest' } })
+        for (let round = 0; round < 2; round++) {
+          yield publish(['#own.c', '#own.c'])
+          yield pages[0]!.publish(['#own.c'])
+        }
+        for (const _ of [1, 2]) yield pages[1]!.publish(['#own.y'])
+      }),
+    ],
+  },
+  {
     reaches: /^a suspect/,
     entries: [filled('poison', {}), ...crashed('poison'), ...crashed('poison'), consumed('poison'), failure('poison')],
   },

@@ -8,6 +8,7 @@ import { hasClaims, userNameOf } from '../../../../wire/model/permissions/princi
 import { type MessageMetadata, roundedSize, withUsage } from '../../backlog/message-metadata.ts'
 import { type MessageRange, partOf, withMetadata } from '../../backlog/order-key.ts'
 import { MESSAGE_OVERHEAD_BYTES, type MessageUsage } from '../../base/message-usage.ts'
+import { principalOf } from '../../base/received.ts'
 import type { LoggedRange } from '../../stream/tail.ts'
 import type { State } from '../state.ts'
 
@@ -23,7 +24,7 @@ export function isSameUser(owner: string | undefined, other: string): boolean {
 
 /** Returns the principal's account if its user has a quota on messages or Redis values. Otherwise no usage is tracked. */
 export function quotaOwnerOf(state: State, user: string | undefined): string | undefined {
-  const quotas = user ? state.users.get(user)?.quotas : undefined
+  const quotas = user ? state.users.get(principalOf(user))?.quotas : undefined
   if (quotas === undefined) return undefined
   const { diskBytes, redisKeys, redisBytes, queuedMessages, delayedMessages } = quotas
   return (diskBytes ?? redisKeys ?? redisBytes ?? queuedMessages ?? delayedMessages) === undefined
@@ -36,7 +37,7 @@ export function quotaOwnerOf(state: State, user: string | undefined): string | u
  * uncompacted streams.
  */
 export function hasDiskQuota({ users }: State, user: string | undefined): user is string {
-  const quotas = user ? users.get(user)?.quotas : undefined
+  const quotas = user ? users.get(principalOf(user))?.quotas : undefined
   return quotas !== undefined && (quotas.diskBytes ?? quotas.queuedMessages) !== undefined
 }
 

@@ -11,7 +11,7 @@ import { customersOf, usedByCustomer, usedByUser } from './counters.ts'
 const UNSHARED: readonly Quota[] = ['connections', 'redisGroups', 'redisConsumers', 'redisPendingEntries']
 
 /** Whether the quota had shares before the rule `widensShares`. They applied only to the sender of a message. */
-function isOfMessages(quota: Quota): boolean {
+function isOfMessages(quota: Quota): quota is 'diskBytes' | 'queuedMessages' {
   return quota === 'diskBytes' || quota === 'queuedMessages'
 }
 
@@ -28,7 +28,9 @@ export function customerOf(state: State, owner: string, quota: Quota): string | 
 
 /** Returns how much of the quota's `unused` part the customer may take. It is negative beyond its share. */
 export function roomInShare(state: State, customer: string, quota: Quota, unused: number): number {
-  return halfOfRest(unused, usedByCustomer(state, customer, quota) - allowanceOf(state, customer, quota))
+  // What the customer has received takes nothing from the others, so it is not yet subtracted from `unused`.
+  const received = isOfMessages(quota) ? state.usage[quota].received.of(customer) : 0
+  return halfOfRest(unused - received, usedByCustomer(state, customer, quota) - allowanceOf(state, customer, quota))
 }
 
 /** Returns how much of `unused` a customer may add to `own`, so that it has at most half of what the others leave. */

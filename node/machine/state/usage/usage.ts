@@ -5,6 +5,7 @@
  */
 import type { Quota } from '../../../../wire/model/quotas.ts'
 import type { MessageUsage } from '../../base/message-usage.ts'
+import { principalOf } from '../../base/received.ts'
 import { type Subtotal, Tally, UserTally } from '../../base/tally.ts'
 
 /** The cache of `MessageUsage` objects is cleared when it reaches this size. */
@@ -37,7 +38,7 @@ export class Usage {
   // The following counters are keyed by the quota owner of each message or value.
   readonly diskBytes = new UserTally()
   readonly queuedMessages = new UserTally()
-  readonly deadLetters = new Tally()
+  readonly deadLetters = new Tally(principalOf)
   readonly delayedMessages = new UserTally()
   readonly redisKeys = new UserTally()
   readonly redisBytes = new UserTally()

@@ -20,8 +20,18 @@ it('one customer can neither exceed the quota nor lock the other out', { timeout
 it.for([
   mutate('a dead letter counts for nobody', 'beyond the quota', [
     'node/machine/delivery/dead-letters.ts',
-    'state.rules.widensShares && hasClaims(usage.quotaOwner)',
-    'false',
+    'if (isOfCustomer) return',
+    'if (false) return',
+  ]),
+  mutate("rejected notices count toward the user's quota", "Bob's (value|order) is refused", [
+    'node/machine/delivery/dead-letters.ts',
+    'receivedBy(creator)',
+    'creator',
+  ]),
+  mutate('failed orders count for the creator of their queue', "Bob's notice is refused", [
+    'node/machine/delivery/dead-letters.ts',
+    '!isOfSameUser && !isOfCustomer',
+    '!isOfSameUser',
   ]),
   mutate('a value counts only for the user', "Bob's \\w+ is refused", [
     'node/machine/delivery/streams.ts',

@@ -1,6 +1,6 @@
 /**
  * Random calls of two customers. Whatever Ann does, the stored bytes stay within the quota, Bob's order is accepted, and
- * it is served after at most one of her keys. The checks read what the queues and stores hold, and not the counters of
+ * it is served after at most one of her keys, and the backend can notify him. The checks read what the queues and stores hold, and not the counters of
  * the quotas.
  */
 import assert from 'node:assert/strict'
@@ -22,6 +22,8 @@ import { type Client, codeOf, deliveriesOf, World } from '../../support/world.ts
 
 const STEPS = 80
 const QUOTAS = { diskBytes: 20_000, queuedMessages: 40, dedupIds: 12, redisKeys: 12, schedules: 4, queues: 8 }
+/** Ann's orders that fail would fill them. */
+const OF_BACKEND = { diskBytes: 6_000, queuedMessages: 6 }
 const OWN = ['own.{{sub}}.#']
 const RIGHTS = { write: ['orders', 'events'], publish: ['cart.{{sub}}'], queues: OWN, configure: OWN }
 /** The size of all of Ann's messages, so that their number tells their bytes. */
@@ -32,8 +34,11 @@ class Shop {
   readonly world = new World()
   readonly random: Chooser
   readonly root: Client
+  readonly backend: Client
   readonly ann: Client
   readonly bob: Client
+  /** The backend's notices that Ann has rejected. No quota bounds their bytes, since the backend is not refused. */
+  rejectedNotices = 0
   #numbers = 0
 
   constructor(seed: number) {
@@ -42,6 +47,10 @@ class Shop {
     world.machine.raise(MACHINE_VERSION)
     const open = (user?: string) => world.open({ isLocal: true, leaseMs: 300_000, ...(user && { user }) })
     this.root = open()
+    this.root.control({ type: 'setUser', user: 'backend', rights: { queues: ['#'] }, quotas: OF_BACKEND })
+    this.backend = open('backend')
+    if (this.random.chance(0.5))
+      assert.equal(codeOf(this.backend.control({ type: 'declareQueue', queue: 'orders' })), 'ok')
     const commands: ControlCommand[] = [
       { type: 'setUser', user: 'customer', rights: RIGHTS, quotas: QUOTAS },
       { type: 'declareQueue', queue: 'failed' },
@@ -54,6 +63,9 @@ class Shop {
     for (const command of commands) assert.equal(codeOf(this.root.control(command)), 'ok')
     this.ann = open('customer sub=ann')
     this.bob = open('customer sub=bob')
+    assert.equal(codeOf(this.ann.control({ type: 'declareQueue', queue: 'own.ann.inbox' })), 'ok')
+    const settings = this.random.pick([{}, { deadLetter: 'archive' }])
+    assert.equal(codeOf(this.root.control({ type: 'configureQueue', queue: 'own.ann.inbox', settings })), 'ok')
   }
 
   name(prefix: string): string {
@@ -112,7 +124,7 @@ class Shop {
 
   get storedBytes(): number {
     return this.world.machine.inspect(({ queues, streams, streamDeadLetters, flows }) => {
-      let bytes = SIZE * streamDeadLetters.count
+      let bytes = SIZE * (streamDeadLetters.count - this.rejectedNotices)
       for (const { resultBytes } of flows.byId.values()) bytes += resultBytes
       for (const { length } of queues.values()) bytes += SIZE * length
       for (const { compacted, partitions, delayed } of streams.values())
@@ -193,6 +205,14 @@ const callsOfAnn: readonly ((shop: Shop, some: number[]) => unknown)[] = [
     )
     shop.work(shop.ann, queue, some.length, 'rejected')
   },
+  (shop, some) => {
+    shop.send(
+      shop.backend,
+      '#own.ann.inbox',
+      some.map(() => ({})),
+    )
+    shop.rejectedNotices += shop.work(shop.ann, 'own.ann.inbox', some.length, 'rejected').length
+  },
   (shop) => shop.control(shop.ann, scheduleOf(shop.name('own.ann.'), 'ann')),
   (shop, some) =>
     shop.work(shop.root, 'orders', 2 * some.length, shop.random.oneOf('accepted', 'rejected', 'rejected', 'failed')),
@@ -209,6 +229,7 @@ function checkBob(shop: Shop): void {
     assert.doesNotMatch(JSON.stringify(effects), /"code"/, `Bob's ${what} is refused: ${JSON.stringify(effects)}`)
   passes('value', shop.redis(bob, multi('SET own.bob.cart 1')))
   passes('queue', shop.control(bob, { type: 'declareQueue', queue: 'own.bob.inbox' }))
+  passes('notice', shop.send(shop.backend, '#own.bob.inbox', [{}]))
   passes('schedule', shop.control(bob, scheduleOf('own.bob.reminder', 'bob')))
   passes('order', shop.send(bob, '#orders', [{ key: 'bob', dedupId: shop.name('id'), dedupMs: 1 }]))
   const order = world.entries.length
@@ -235,7 +256,8 @@ export function runCustomers(seed: number): string[] {
   const shop = new Shop(seed)
   const { random, world } = shop
   // With a few kinds of calls, each of them gets further.
-  const calls = [...callsOfAnn.filter(() => random.chance(0.3)), random.pick(callsOfAnn), callsOfAnn.at(-1)!]
+  const part = random.oneOf(0.1, 0.3)
+  const calls = [...callsOfAnn.filter(() => random.chance(part)), random.pick(callsOfAnn), callsOfAnn.at(-1)!]
   const twin = { machine: restarted(world.machine), entries: world.entries.length }
   const refusals: string[] = []
   for (let step = 0; step < STEPS; step++) {

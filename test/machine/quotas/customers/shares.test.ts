@@ -67,6 +67,47 @@ describe("a customer's dead letter", () => {
     expect(usedByAnn('queuedMessages')).toBe(2)
   })
 
+  it("stays with it if the queue's creator has a quota, from the upgrade on", () => {
+    const { ann, root, world, send, rejectAll, usedByAnn } = shop({ diskBytes: 10 * USAGE }, 10)
+    root.control({ type: 'setUser', user: 'service', rights: { queues: ['#'] }, quotas: { queuedMessages: 9 } })
+    root.control({ type: 'deleteQueue', queue: 'orders' })
+    world.open({ user: 'service', isLocal: true }).control({ type: 'declareQueue', queue: 'orders' })
+    send(ann, '#orders', [{}, {}, {}])
+    rejectAll('orders', 1)
+    world.raise(11)
+    rejectAll('orders', 2)
+    expect([usedByAnn(), world.machine.users.usage('service').queuedMessages]).toEqual([2 * USAGE, 1])
+  })
+
+  it('counts only toward its share if a service has sent the message, and so stops no other customer', () => {
+    const { ann, bob, root, world, send, rejectAll, usedByAnn } = shop({ diskBytes: 99 * USAGE, queuedMessages: 8 })
+    const queue = 'own.ann.inbox'
+    ann.control({ type: 'declareQueue', queue })
+    const ofUser = () => world.machine.users.usage('customer').queuedMessages
+    send(root, `#${queue}`, Array(3).fill({}))
+    rejectAll(queue, 3)
+    expect(send(ann, '#orders', [{}, {}])).toEqual([expect.stringMatching(/its share.*it has 3 dead letters/)])
+    send(root, `#${queue}`, Array(9).fill({}))
+    rejectAll(queue, 9)
+    expect([usedByAnn('queuedMessages'), ofUser(), send(bob, '#orders', [{}, {}, {}])]).toEqual([13, 1, []])
+
+    root.control({ type: 'redrive', queue: DEAD_LETTERS, perSecond: 1000 })
+    world.advance(1000)
+    rejectAll(queue, 12)
+    expect([usedByAnn('queuedMessages'), ofUser()]).toEqual([13, 4])
+    root.control({ type: 'purgeQueue', queue: DEAD_LETTERS })
+    expect(usedByAnn()).toBe(USAGE)
+  })
+
+  it("stays in the user's quota if another customer has sent the message, or two could fill the disks", () => {
+    const { ann, bob, root, world, send, rejectAll, usedByAnn } = shop({ queuedMessages: 8 })
+    root.control({ type: 'setUser', user: 'customer', rights: { write: ['own.#'] } })
+    ann.control({ type: 'declareQueue', queue: 'own.ann.inbox' })
+    send(bob, '#own.ann.inbox', [{}, {}])
+    rejectAll('own.ann.inbox', 2)
+    expect([usedByAnn('queuedMessages'), world.machine.users.usage('customer').queuedMessages]).toEqual([2, 2])
+  })
+
   it('from before the upgrade still counts for nobody', () => {
     const { ann, world, send, rejectAll, usedByAnn, ready } = shop({ diskBytes: 4 * USAGE }, 10)
     send(ann, '#orders', [{}, {}])
