@@ -213,6 +213,13 @@ export class StatusReporter implements AdminSource, StatusReport {
   #memberWarnings(): string[] {
     const { addresses, bootstrapGuard, config, mesh, ownMembership, replica } = this.#options
     const warnings = bootstrapGuard.warnings(replica.driver.status().membership)
+    const foreign = mesh.foreignDialer()
+    if (foreign !== undefined) {
+      warnings.push(
+        `a node of another cluster of this name dials this one: ${foreign}. If this node has lost its disk, it has ` +
+          'bootstrapped a second cluster: stop it, save what clients have sent to it, and start it empty with --join',
+      )
+    }
     const unaddressedIds = addresses.unaddressed()
     if (unaddressedIds.length > 0) {
       const advice = "start each with --join, or run 'meshmq cluster add ID URL'"

@@ -3,6 +3,7 @@
  * that a cluster exists, but its members dial the founders again and again.
  */
 import { type Clock, type Membership, majorityOf } from '../../raft/index.ts'
+import { KNOWS_CLUSTER } from '../base/member-statuses.ts'
 import { foundersOf, type NodeConfig } from '../config/config.ts'
 import { connectionTimersOf, peerTimeoutOf } from '../config/peer-timeout.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
@@ -28,6 +29,8 @@ export interface BootstrapGuardOptions {
 export class BootstrapGuard {
   readonly #options: BootstrapGuardOptions
   #knowsCluster: boolean
+  /** The member of a cluster that has reached this node last. */
+  #survivor: string | undefined
   #waitsUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BootstrapGuardOptions) {
@@ -42,6 +45,7 @@ export class BootstrapGuard {
   /** The wait begins when a founder is linked, since whatever kept the founders apart may have hidden the members too. */
   onPeer({ clusterId, node }: PeerIdentity): void {
     const { bootstrapsAtOnce, clock, config, identity, mesh, onFatal } = this.#options
+    if (clusterId !== undefined) this.#survivor = node
     if (this.#knowsCluster) return
     this.#knowsCluster = clusterId !== undefined
     if (this.#knowsCluster) identity.markFounded().catch(onFatal)
@@ -54,7 +58,10 @@ export class BootstrapGuard {
     if (founders.length === 0) return []
     if (membership === undefined) {
       const advice = 'for a new cluster, stop all members of the old one, and then empty this directory'
-      return this.#knowsCluster ? [`this node knows of a cluster, and waits to be added to it: ${advice}`] : []
+      const survivor = this.#survivor
+        ? `. ${this.#survivor} has that cluster's data, perhaps the last copy: see its status first`
+        : ''
+      return this.#knowsCluster ? [`${KNOWS_CLUSTER}, and waits to be added to it: ${advice}${survivor}`] : []
     }
     const { voters } = membership
     if (voters.filter(({ id }) => !founders.includes(id)).length < majorityOf(voters.length)) return []

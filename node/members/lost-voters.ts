@@ -1,5 +1,6 @@
 /** Detects that no leader can be elected because too many voters have restarted without their data. */
 import type { Member, Membership } from '../../raft/index.ts'
+import { LOST_MAJORITY } from '../base/member-statuses.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
 
 export type PeerDirectory = Pick<PeerIdentity, 'incarnation' | 'clusterId'>
@@ -22,7 +23,7 @@ export function lostMajority(
     const lost = voters.filter(isLost).map(({ id }) => id)
     if (lost.length === 0 || 2 * lost.length < voters.length) continue
     return (
-      `no leader can be elected: ${lost.join(', ')} came back with an empty or another data directory, and the other voters ` +
+      `${LOST_MAJORITY}: ${lost.join(', ')} came back with an empty or another data directory, and the other voters ` +
       "are no majority. Mount the volumes; if their data is lost, stop this node, run 'meshmq backup FILE --data DIR' on its " +
       'directory, and restore that backup'
     )

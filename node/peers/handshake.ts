@@ -74,6 +74,8 @@ export interface HandshakeOptions {
   readonly knownBootOf?: (node: string) => number | undefined
   /** Called when a peer that knows the secret is refused, because it is too old or held back too far. */
   readonly onOutdated?: (node: string) => void
+  /** Called when a peer that knows the secret dials this node, and belongs to another cluster of the same name. */
+  readonly onForeign?: (node: string) => void
 }
 
 /** The description of where a node runs (`place`) is cut to this length, so that it fits into a handshake frame. */
@@ -145,6 +147,7 @@ export class Acceptance {
       .flat()
       .find((each) => isProof(received.proof, proof(each, 'dialer', cluster, nonces, peer, wanted)))
     if (secret === undefined) throw new Error(`${who} does not know the cluster secret`)
+    if (isOfAnotherCluster(self, peer)) this.#options.onForeign?.(peer.node)
     checkCluster(self, peer)
     checkMachine(this.#options, peer)
     const own = proof(secret, 'acceptor', cluster, nonces, self, peer.node)

@@ -103,7 +103,7 @@ const FETCH_BUFFER_BYTES_MAX = 2 * 1024 * 1024
 const DIAL_INS_MAX = 6
 
 /** A refused peer dials again within a second. So one that has not been refused for this long has stopped. */
-const OUTDATED_MS = 5_000
+const REFUSED_MS = 5_000
 
 /** With this many peers, no further unlisted one is accepted. */
 const PEERS_MAX = 64
@@ -117,6 +117,8 @@ export class Mesh implements Transport {
   readonly #caller: MemberCaller
   /** When each member was last refused because of its release, monotonic milliseconds. */
   readonly #outdatedAtMs = new Map<string, number>()
+  /** The node of another cluster that has dialed this one last. */
+  #foreign: { readonly node: string; readonly atMs: number } | undefined
   #isStarted = false
   #isStopped = false
 
@@ -126,6 +128,9 @@ export class Mesh implements Transport {
       knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node),
       excusesSilence: () => this.#node.replica.driver.excusesSilence,
       onOutdated: (node: string) => void (this.#peers.has(node) && this.#outdatedAtMs.set(node, given.clock.now())),
+      onForeign: (node: string) => {
+        this.#foreign = { node, atMs: given.clock.now() }
+      },
     }
     this.#options = options
     this.#caller = new MemberCaller(options)
@@ -255,8 +260,14 @@ export class Mesh implements Transport {
 
   /** The members that are running, but are refused because they are too old or held back too far. */
   outdated(): string[] {
-    const sinceMs = this.#options.clock.now() - OUTDATED_MS
+    const sinceMs = this.#options.clock.now() - REFUSED_MS
     return [...this.#outdatedAtMs].filter(([id, atMs]) => atMs > sinceMs && !this.connected(id)).map(([id]) => id)
+  }
+
+  /** A node of another cluster of the same name that keeps dialing this one. */
+  foreignDialer(): string | undefined {
+    const foreign = this.#foreign
+    return foreign !== undefined && foreign.atMs > this.#options.clock.now() - REFUSED_MS ? foreign.node : undefined
   }
 
   down(peer: string): boolean {

@@ -1,7 +1,7 @@
 /** Tests `meshmq cluster` where it is needed most: when members were removed, are lost, or lag behind. */
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
-import { connect, createServer } from 'node:net'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import path from 'node:path'
 import { pipeline } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -76,6 +76,30 @@ async function hungServer(): Promise<string> {
   open.push(async () => server.close())
   return `ws://127.0.0.1:${port}`
 }
+
+/** A balancer that leads the connections of each command to `urls` in turn, and the later ones to the last of them. */
+async function behindBalancer(urls: readonly string[], ...args: string[]) {
+  let connections = 0
+  const balancer = createServer((socket) => {
+    const { port } = new URL(urls[connections++] ?? urls.at(-1)!)
+    pipeline(socket, connect(Number(port), '127.0.0.1'), socket, () => {})
+  }).listen(0, '127.0.0.1')
+  await once(balancer, 'listening')
+  open.push(async () => balancer.close())
+  return runCli([...args, '-s', `ws://127.0.0.1:${(balancer.address() as AddressInfo).port}`])
+}
+
+describe('behind one address', () => {
+  it('a command dials again after a node that hangs or has not joined', async () => {
+    const { urls } = await startAll(['n1'])
+    const added = await prepare(['n2'])
+    await start(added, 'n2', { join: [await hungServer()] })
+    const servers = [await hungServer(), added.urls.n2!, urls.n1!]
+    const commands = ['check quorum', 'cluster status', 'cluster upgrade']
+    const results = await Promise.all(commands.map((command) => behindBalancer(servers, ...command.split(' '))))
+    expect(results).toMatchObject(commands.map(() => ({ code: 0, stderr: '' })))
+  })
+})
 
 describe('a change of the members', () => {
   it('adds a node at an address that no member knows, and names a wrong address', async () => {
@@ -182,6 +206,45 @@ describe('the status', () => {
     expect(status.stdout).not.toContain('cluster upgrade')
     const why = 'the cluster is not founded yet: that needs all of n1, n2, n3; n3 does not answer'
     expect(status.stderr).toBe(`meshmq: NoQuorum: no leader is known: ${why}\n`)
+  })
+
+  it('of founders that have lost their disks names the survivor, which counts none of them as a voter', async () => {
+    const { place, urls, stopOf } = await startAll(['n1', 'n2'])
+    const added = await prepare(['n3'])
+    await start(added, 'n3', { join: [urls.n1!], voter: false })
+    await eventually(() => isReady(added.urls.n3!))
+    await Promise.all(['n1', 'n2'].map(stopOf))
+    for (const id of ['n1', 'n2']) {
+      rmSync(path.join(place.directory, id), { recursive: true })
+      await start(place, id)
+      await eventually(async () => (await statusOf(urls[id]!)).alarms.join().includes('knows of a cluster'))
+    }
+    await eventually(async () => (await statusOf(added.urls.n3!)).alarms.join().includes('n1, n2 came back'))
+    const { stdout, stderr } = await cluster([urls.n1!], 'status')
+    expect.soft(stdout + stderr).not.toContain('not founded')
+    expect.soft(stderr).toContain("n3 has that cluster's data")
+    expect.soft((await cluster([added.urls.n3!], 'status')).stderr).toContain('n1, n2 came back')
+    expect(await runCli(['check', 'quorum', '-s', added.urls.n3!])).toMatchObject({
+      code: 2,
+      stdout: expect.stringMatching(/0 of 2 voters run.*n1, n2 came back/),
+    })
+  })
+
+  it('of a sole founder warns while a member of another cluster of its name dials it', async () => {
+    const { place, urls, stopOf } = await startAll(['n1', 'n2'])
+    await Promise.all(['n1', 'n2'].map(stopOf))
+    rmSync(path.join(place.directory, 'n1'), { recursive: true })
+    await start(place, 'n1', { cluster: { n1: urls.n1! } })
+    await eventually(() => isReady(urls.n1!))
+    const stop = await start(place, 'n2')
+    const warns = async () => (await (await get(urls.n1!, '/readyz')).text()).includes('another cluster')
+    await eventually(warns)
+    expect(await runCli(['check', 'health', '-s', urls.n1!])).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('n1: a node of another cluster of this name dials this one: n2'),
+    })
+    await stop()
+    await eventually(async () => !(await warns()))
   })
 
   it('of a cluster whose member lists differ names the deviating members, since it never bootstraps', async () => {

@@ -13,7 +13,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import { failingScriptText } from '../../../wire/model/management/problems.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { NodeStatus } from '../../admin/index.ts'
-import { type ClusterView, type MemberView, viewCluster } from '../connect/cluster-view.ts'
+import { type ClusterView, dataLossOf, type MemberView, viewCluster } from '../connect/cluster-view.ts'
 import {
   addSessionOptions,
   callerOf,
@@ -221,15 +221,20 @@ export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
   const wanted = wantedSpare ?? Number(view.members.filter(({ role }) => role !== 'none').length > 1)
   const perfData = { voters: [running, '', majority] }
   const text = `${running} of ${counted(voters.length, 'voter runs', 'voters run')}`
-  if (view.seen.leader === undefined || spare < 0)
-    return { state: 2, text: `${text}, and no leader can be relied on`, perfData }
+  if (view.seen.leader === undefined || spare < 0) {
+    const loss = dataLossOf(view)
+    return { state: 2, text: `${text}, and no leader can be relied on${loss ? `; ${loss}` : ''}`, perfData }
+  }
   return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, perfData }
 }
 
-/** A voter that is installing a checkpoint does not count, since it stores no new entries meanwhile. */
+/**
+ * A node that has a voter's id but an empty directory does not count. Nor does a voter that is installing a checkpoint,
+ * since it stores no new entries meanwhile.
+ */
 function countsForQuorum({ status, alarms, progress }: MemberView): boolean {
   if (alarms !== undefined) return !alarms.some((alarm) => alarm.startsWith('in doubt')) && progress?.mode !== 'install'
-  return status?.doubt === 0 && status.installing === undefined
+  return status?.member === 'voter' && status.doubt === 0 && status.installing === undefined
 }
 
 async function checkQueue(name: string, options: Thresholds & { readonly consumers: number }): Promise<CheckResult> {

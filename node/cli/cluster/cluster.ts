@@ -6,7 +6,7 @@
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
-import { type ClusterView, type MemberView, viewCluster } from '../connect/cluster-view.ts'
+import { type ClusterView, dataLossOf, type MemberView, viewCluster } from '../connect/cluster-view.ts'
 import {
   addSessionOptions,
   callerOf,
@@ -83,7 +83,10 @@ async function printMemory({ seen, members }: ClusterView, options: ClusterComma
 }
 
 /** To bootstrap, a cluster needs all of its members, with the same member list. After that a majority is enough. */
-function explainNoLeader({ seen, members }: ClusterView): string {
+function explainNoLeader(view: ClusterView): string {
+  const { seen, members } = view
+  const loss = dataLossOf(view)
+  if (loss !== undefined) return loss
   if (seen.clusterId !== undefined) return 'nothing is confirmed until a majority elects one'
   // A single node bootstraps at once, unless it joins.
   if (members.length === 1) return `${seen.node} has not joined a cluster yet: ${seen.alarms.join('; ')}`
@@ -122,9 +125,8 @@ const headers = [
 async function printStatus(view: ClusterView): Promise<void> {
   const { seen, members, unanswered } = view
   const leader = seen.leader === undefined ? 'no leader' : `leader ${seen.leader}`
-  await printLine(
-    `cluster ${seen.clusterName} (${seen.clusterId ?? 'not founded yet'}), ${leader}, term ${seen.term}\n`,
-  )
+  const id = seen.clusterId ?? (dataLossOf(view) === undefined ? 'not founded yet' : 'its data is on other nodes')
+  await printLine(`cluster ${seen.clusterName} (${id}), ${leader}, term ${seen.term}\n`)
   // Only the leader tracks the lag of followers.
   const leaderStatus = members.find(({ status }) => status?.role === 'leader')?.status
   const rows = members.map((member) => {

@@ -9,6 +9,7 @@ import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import { type AdminCaller, fetchAdmin, postAdmin, rejectionOf } from '../connect/admin-client.ts'
 import { viewCluster } from '../connect/cluster-view.ts'
 import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
+import { redial } from '../connect/redial.ts'
 import { parseDuration, SECOND_MS } from '../io/duration.ts'
 import { example, printJson, printLine } from '../io/output.ts'
 
@@ -132,14 +133,15 @@ async function checkUpgraded({ leader }: Members, options: ChangeOptions): Promi
  */
 async function sendToLeader(path: string, body: object, options: ChangeOptions): Promise<Members> {
   const caller = await callerOf(options)
+  const servers = serversOf(options)
   const deadlineMs = performance.now() + options.timeout
   // The last error from a node that answered but reached no leader. Once it is set, the loop retries even if no node
   // answers in a later round, since the nodes may be busy or restarting.
   let leaderless: MeshError | undefined
   for (;;) {
-    for (const server of serversOf(options)) {
+    for (const server of servers) {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - performance.now()))
-      const answer = await sendVia(server, path, { ...body, timeoutMs }, timeoutMs, caller)
+      const answer = await sendVia(server, servers, path, { ...body, timeoutMs }, timeoutMs, caller)
       if (answer instanceof MeshError) leaderless = answer
       else if (answer !== undefined) return answer
     }
@@ -157,6 +159,7 @@ async function sendToLeader(path: string, body: object, options: ChangeOptions):
  */
 async function sendVia(
   server: string,
+  servers: readonly string[],
   path: string,
   body: object,
   timeoutMs: number,
@@ -165,7 +168,8 @@ async function sendVia(
   let target = server
   for (let hops = 0; hops < HOPS_MAX; hops++) {
     // The node is probed first, so that a hung one, which connects and never answers, does not use up the timeout.
-    if ((await fetchAdmin(target, '/livez', caller)) === undefined) {
+    const probes = await redial(servers, () => fetchAdmin(target, '/livez', caller), Boolean)
+    if (!probes.some(Boolean)) {
       return hops === 0
         ? undefined
         : noLeader(`the leader that ${server} names does not answer at ${new URL(target).host}`)

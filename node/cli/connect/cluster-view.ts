@@ -11,8 +11,9 @@ import { MeshError } from '../../../wire/errors.ts'
 import { MACHINE_VERSION_MIN } from '../../../wire/machine-version.ts'
 import { PREVIOUS_RELEASE } from '../../../wire/release.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
-import { MEMBERS_WAIT_MS, type MemberStatuses } from '../../base/member-statuses.ts'
-import { type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
+import { KNOWS_CLUSTER, LOST_MAJORITY, MEMBERS_WAIT_MS, type MemberStatuses } from '../../base/member-statuses.ts'
+import { type AdminAnswer, type AdminCaller, fetchAdmin, rejectionOf } from './admin-client.ts'
+import { redial } from './redial.ts'
 
 /**
  * A member of the cluster, as listed by the most up-to-date node. `status` is the member's own report, and is undefined
@@ -46,7 +47,7 @@ export interface ClusterView {
  * Connection if no server answered, or the error of a server if all refused.
  */
 export async function viewCluster(servers: readonly string[], caller: AdminCaller): Promise<ClusterView> {
-  const answers = await Promise.all(servers.map((server) => fetchStatus(server, caller)))
+  const answers = await Promise.all(servers.map((server) => bestStatusAt(server, servers, caller)))
   const statuses = new Map<string, NodeStatus>()
   for (const answer of answers) if (!(answer instanceof MeshError)) statuses.set(answer.node, answer)
   const unanswered = servers.flatMap((server, i) => {
@@ -55,7 +56,7 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
   })
   if (statuses.size === 0) throw noStatusError(answers, unanswered)
   const answering = servers.filter((_, i) => !(answers[i] instanceof MeshError))
-  const unasked = await askThrough(answering, statuses, caller)
+  const unasked = await askThrough(answering, servers, statuses, caller)
   await addMemberStatuses(statuses, caller)
   const seen = [...statuses.values()].reduce((best, other) => (isBetter(other, best) ? other : best))
   const members = seen.members.map((member) => {
@@ -69,8 +70,39 @@ export async function viewCluster(servers: readonly string[], caller: AdminCalle
   return { seen, members, unanswered }
 }
 
+/** Returns an alarm that shows that voters have lost their data, and names a node that still has it. */
+export function dataLossOf({ seen, members }: ClusterView): string | undefined {
+  const statuses = [seen, ...members.flatMap(({ status }) => status ?? [])]
+  const prefix = seen.clusterId === undefined ? KNOWS_CLUSTER : LOST_MAJORITY
+  return statuses.flatMap(({ node, alarms }) =>
+    alarms.flatMap((alarm) => (alarm.startsWith(prefix) ? `${node}: ${alarm}` : [])),
+  )[0]
+}
+
+async function bestStatusAt(
+  url: string,
+  servers: readonly string[],
+  caller: AdminCaller,
+): Promise<NodeStatus | MeshError> {
+  const answers = await redial(
+    servers,
+    () => fetchStatus(url, caller),
+    (answer) => (answer instanceof MeshError ? isRefusal(answer) : answer.leader !== undefined),
+  )
+  return answers.reduce((best, other) => {
+    if (best instanceof MeshError) return other instanceof MeshError && other.code === 'Connection' ? best : other
+    return other instanceof MeshError || !isBetter(other, best) ? best : other
+  })
+}
+
+/** Another node would refuse the request too. A repeated login would only count as another failed one. */
+function isRefusal({ code }: MeshError): boolean {
+  return code !== 'Connection' && code !== 'NoQuorum'
+}
+
 /** Adds the statuses that the servers get from the other members. Returns the connected members that they cannot ask. */
 async function askThrough(
+  answering: readonly string[],
   servers: readonly string[],
   statuses: Map<string, NodeStatus>,
   caller: AdminCaller,
@@ -78,7 +110,13 @@ async function askThrough(
   const listed = [...statuses.values()].flatMap(({ members }) => members)
   const missing = listed.filter(({ id, connected }) => connected && !statuses.has(id)).map(({ id }) => id)
   if (missing.length === 0) return []
-  const answers = await Promise.all(servers.map((url) => fetchAdmin(url, '/cluster/status', caller, MEMBERS_WAIT_MS)))
+  const isFinal = (answer: AdminAnswer | undefined) =>
+    answer?.ok
+      ? (answer.value as MemberStatuses).statuses.some(({ leader }) => leader !== undefined)
+      : answer !== undefined && isRefusal(rejectionOf(answer))
+  const ask = (url: string) =>
+    redial(servers, () => fetchAdmin(url, '/cluster/status', caller, MEMBERS_WAIT_MS), isFinal)
+  const answers = (await Promise.all(answering.map(ask))).flat()
   const collected = answers.flatMap((answer) => (answer?.ok ? [answer.value as MemberStatuses] : []))
   for (const status of collected.flatMap((each) => each.statuses)) statuses.set(status.node, status)
   if (collected.length > 0) return collected.flatMap(({ older }) => older)
