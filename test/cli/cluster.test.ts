@@ -95,7 +95,7 @@ describe('behind one address', () => {
     const added = await prepare(['n2'])
     await start(added, 'n2', { join: [await hungServer()] })
     const servers = [await hungServer(), added.urls.n2!, urls.n1!]
-    const commands = ['check quorum', 'cluster status', 'cluster upgrade']
+    const commands = ['check quorum', 'cluster status', 'cluster upgrade', 'queue ls']
     const results = await Promise.all(commands.map((command) => behindBalancer(servers, ...command.split(' '))))
     expect(results).toMatchObject(commands.map(() => ({ code: 0, stderr: '' })))
   })

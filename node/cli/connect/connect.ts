@@ -13,6 +13,7 @@ import { promptHidden } from '../io/password-prompt.ts'
 import { stopRequest } from '../process/signals.ts'
 import { type AdminCaller, ANSWER_TIMEOUT_MS, PASSWORD_TIMEOUT_MS } from './admin-client.ts'
 import { contextNamed, readContexts, type SavedContext } from './context-file.ts'
+import { withRedials } from './redial.ts'
 
 export interface SessionOptions extends Omit<SavedContext, 'servers'> {
   /** The name of the context to use: a cluster's addresses and credentials that `meshmq context save` has stored. */
@@ -112,7 +113,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
   try {
     const attempt = () =>
       connect({
-        servers,
+        servers: withRedials(servers),
         name: 'meshmq-cli',
         connectTimeoutMs: password === undefined ? ANSWER_TIMEOUT_MS : PASSWORD_TIMEOUT_MS,
         signal: stop,

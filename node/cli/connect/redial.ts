@@ -4,6 +4,11 @@ const DIALS_MAX = 4
 /** A request that has no answer after this many milliseconds is repeated in parallel. */
 const STAGGER_MS = 500
 
+/** The servers for the SDK, which dials the next one in its list if a socket does not open soon. */
+export function withRedials(servers: readonly string[]): readonly string[] {
+  return servers.length === 1 ? Array.from({ length: DIALS_MAX }, () => servers[0]!) : servers
+}
+
 /**
  * Calls `ask`, which opens a new connection, until an answer `isFinal`, or a few times. Resolves with the answers so far,
  * in the order of their arrival. A command that has several `servers` has other nodes to ask, and asks each once.
