@@ -44,8 +44,8 @@ describe('a node that is not a member', () => {
     const before = await statusOf(mesh.url(await mesh.leader()))
     await mesh.startNode('n4')
     await eventually(async () => (await statusOf(mesh.url('n1'))).members.find(({ id }) => id === 'n4')?.connected)
-    // The new node requests votes in vain, and learns the term from the rejections.
-    await eventually(async () => (await statusOf(mesh.url('n4'))).term === before.term)
+    // A member has reached the new node, so it requests no votes.
+    await eventually(async () => (await (await get(mesh.url('n4'), '/readyz')).text()).includes('knows of a cluster'))
     await filledQueue(mesh, 'n1', 20)
     const after = await statusOf(mesh.url('n1'))
     expect([after.term, after.leader]).toEqual([before.term, before.leader])
