@@ -61,13 +61,13 @@ const sdk: readonly Mutation[] = [
   ]),
   mutate('send nothing again on a new attachment', 'what was sent and has no outcome is sent again', [
     'client/publish/sequencer.ts',
-    '    this.#trim()\n    this.#resend = true\n',
+    '    this.#trim()\n    this.resendAll()\n',
     '    this.#trim()\n',
   ]),
   mutate('count on from what the cluster has applied', 'a sequence once sent is bound to its content (trap 48)', [
     'client/publish/sequencer.ts',
-    '    this.#trim()\n    this.#resend = true\n',
-    '    this.#trim()\n    this.#lastSequence = lastSequence\n    this.#resend = true\n',
+    '    this.#trim()\n    this.resendAll()\n',
+    '    this.#trim()\n    this.#lastSequence = lastSequence\n    this.resendAll()\n',
   ]),
   mutate('call a publish without an outcome not applied', 'errors say whether it may have happened (trap 48)', [
     'client/publish/publisher.ts',
