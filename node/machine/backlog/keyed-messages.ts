@@ -87,9 +87,9 @@ export class KeyedMessages {
   readonly #movedBack = new SortedMessages()
   /**
    * The keys that have a requeued message ready for redelivery, although SQS receives still hold later messages of the
-   * key (see `#hasRetry`). The heap is in round-robin order.
+   * key (see `#hasRetry`). The heap is in round-robin order. Most queues never need it.
    */
-  readonly #retries = this.#turnOrder((isBefore) => new Heap(positionsIn(this.#rows, KeyNumber.retrySlot), isBefore))
+  #retries: TurnOrder | undefined
   /** The keys that have a rate limiter, ordered by the time at which the limiter must be checked next. */
   readonly #checks = new Heap(positionsIn(this.#rows, KeyNumber.checkSlot), (a, b) => {
     const [aMs, bMs] = [this.#limiters.get(a)!.checkMs, this.#limiters.get(b)!.checkMs]
@@ -137,7 +137,7 @@ export class KeyedMessages {
    * receive with the option `retriesKeys` may get such a message.
    */
   get nextRetry(): KeyQueue | undefined {
-    return this.#retries.first
+    return this.#retries?.first
   }
 
   /** The key whose first message has waited for longest. */
@@ -683,7 +683,7 @@ export class KeyedMessages {
     const customer = this.#customerOf(owner)
     for (let list = owner; list !== 0; list = this.#movedBackOf(list)) {
       this.#turns.set(list, customer, false)
-      this.#retries.set(list, customer, false)
+      this.#retries?.set(list, customer, false)
       this.#idleByAge?.remove(list)
     }
     this.#unordered?.set(owner, customer, false)
@@ -703,13 +703,19 @@ export class KeyedMessages {
     const isReady = this.#lengthOf(front) > 0 && limiter?.isThrottled !== true
     const isFree = busy < concurrency && isReady
     const customer = this.#customerOf(owner)
-    this.#retries.set(front, customer, isReady && !isFree && this.#hasRetry(owner, front))
+    if (isReady && !isFree && this.#hasRetry(owner, front)) this.#addRetry(front, customer)
+    else this.#retries?.set(front, customer, false)
     this.#turns.set(front, customer, isFree)
     if (this.#unordered !== undefined) this.#sort(owner, front)
     if (this.#lengthOf(front) > 0 || busy > 0 || limiter !== undefined) return
     if (this.#batched.size > 0) this.#batched.delete(owner)
     if (customer !== undefined) this.#setCustomer(owner, undefined)
     this.#keys.delete(owner)
+  }
+
+  #addRetry(front: KeyQueue, customer: Customer | undefined): void {
+    this.#retries ??= this.#turnOrder((isBefore) => new Heap(positionsIn(this.#rows, KeyNumber.retrySlot), isBefore))
+    this.#retries.set(front, customer, true)
   }
 
   #sort(owner: KeyQueue, front: KeyQueue): void {
