@@ -52,7 +52,8 @@ function damage(dataDir: string, letter: number): void {
 const breakStore = (dataDir: string) => writeFileSync(path.join(dataDir, 'store', 'CURRENT'), 'nonsense')
 const removeStore = (dataDir: string) => rmSync(path.join(dataDir, 'store'), { recursive: true })
 const accept = (dataDir: string) => repairNode(dataDir, { acceptLoss: true })
-const bodies = (count: number) => expect.stringContaining(`the bodies of ${count} stored messages`)
+const bodies = (count: number) =>
+  expect.stringContaining(`the bodies of ${count} stored message${count === 1 ? ',' : 's'}`)
 
 /** Ten messages, of which the fourth is damaged and its loss accepted. */
 async function repairedOnce() {
