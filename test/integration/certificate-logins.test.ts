@@ -105,7 +105,7 @@ it("lets the CLI's user choose if several trust the certificate", async () => {
   // Without a certificate, the node hashes the empty password, which may take longer than other answers.
   using timeout = vi.spyOn(AbortSignal, 'timeout')
   expect(await status('billing')).toMatchObject({ value: { error: { code: 'Unauthorized' } } })
-  expect(timeout).toHaveBeenCalledWith(10_000)
+  expect(timeout).toHaveBeenCalledWith(15_000)
 })
 
 it('ends an idle connection when the certificate expires', async () => {
