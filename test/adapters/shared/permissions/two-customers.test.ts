@@ -72,5 +72,7 @@ it.each(rows)('$protocol: $call', async ({ protocol, call, requirements }) => {
   const byOwner = await errorOf(ann, names)
   // An exchange could route dead letters, with their keys and priorities, to a shared queue.
   if (call === 'queue.declare with a dead-letter exchange') expect(byOwner).toMatch('only to a queue that is its own')
+  // These would show the backend's instances.
+  else if (call === 'requestAll' || call === 'responders') expect(byOwner).toMatch(/lacks the .*'observe'/)
   else expect(byOwner, 'as the owner').toMatch(isForOperators ? REFUSAL : createsForAws ? 'The name of' : 'allowed')
 })
