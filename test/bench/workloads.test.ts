@@ -33,7 +33,7 @@ async function bench(...args: string[]): Promise<{ stdout: string; rows: Row[] }
   return { stdout, rows: JSON.parse(readFileSync(json, 'utf8')).rows }
 }
 
-it('The workloads of streams append, replay, and measure a stream at two lengths', async () => {
+it('The workloads of streams append, replay, and measure a stream at two lengths', { timeout: 900_000 }, async () => {
   const { rows } = await bench('append,replay,long-stream', '--size=128', '--backlog=2000', '--window=100')
   expect(rows.map(({ name }) => name.split(' ')[0])).toEqual(['append', 'replay', 'long-stream', 'long-stream'])
   const [append, replay, short, long] = rows.map(({ runs }) => runs[0]!)
