@@ -27,6 +27,7 @@ function replay(
 }
 
 replay('system', runSeed, [
+  ['the check of a watch expected the same error from the previous release and the present one', 5040],
   // test/replica/body-reader.test.ts
   ['entries that were read ahead and then replaced by another leader were returned as bodies', 570],
   // test/raft/bootstrap.test.ts

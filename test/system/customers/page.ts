@@ -114,14 +114,14 @@ export class Page extends Actor {
     this.watches++
     const id = await this.#send(order, delayMs)
     if (id !== undefined) {
-      const beganMs = this.process.clock.now()
+      const [beganMs, wasUpgraded] = [this.process.clock.now(), this.shared.isUpgraded()]
       for await (const status of this.#client!.queue(ORDERS).watch(id)) {
         const isInTime = statuses.length * STATUS_EVERY_MS_MIN <= this.process.clock.now() - beganMs + 1
         this.#checkStatus(order, statuses, status)
         statuses.push(status)
         expect(isInTime, 'a watcher gets at most ten statuses a second', statuses)
       }
-      await this.#checkEnd(order, id, statuses)
+      await this.#checkEnd(order, id, statuses, wasUpgraded)
     }
     this.watches--
     return statuses
@@ -139,11 +139,27 @@ export class Page extends Actor {
     this.#history.counts.progressSeen++
   }
 
-  async #checkEnd({ failures }: Order, id: string, statuses: readonly JobStatus[]): Promise<void> {
+  async #checkEnd(
+    { failures }: Order,
+    id: string,
+    statuses: readonly JobStatus[],
+    wasUpgraded: boolean,
+  ): Promise<void> {
     const last = statuses.at(-1)
     const { value: again } = await this.#client!.queue(ORDERS).watch(id).next()
     const isEnd = last?.state === 'failed' || (last?.state === 'completed' && last.attempt! > failures)
-    expect(isEnd && isDeepStrictEqual(last, again), 'a watch ends with the last status', [...statuses, again])
+    // A node of the previous release shows a customer the worker's error.
+    const comparable = (status: unknown) =>
+      wasUpgraded ? status : { ...Object(status), error: '', errorName: '', errorStack: '' }
+    expect(isEnd && isDeepStrictEqual(comparable(last), comparable(again)), 'a watch ends with the last status', [
+      ...statuses,
+      again,
+    ])
+    expect(
+      !wasUpgraded || statuses.every(({ errorStack }) => errorStack === undefined),
+      'a customer sees no stack',
+      statuses,
+    )
     this.#history.counts[last!.state === 'failed' ? 'jobsWatchedToFailure' : 'jobsWatched']++
   }
 
