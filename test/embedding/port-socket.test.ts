@@ -1,5 +1,7 @@
+// @isolated
 import { GCProfiler } from 'node:v8'
 import { expect, it } from 'vitest'
+import { loadCollector } from '../../node/memory/process-heap.ts'
 import { FramePort, portEnds } from '../../node/thread/frame-port.ts'
 import { PortSocket } from '../../node/thread/port-socket.ts'
 import { eventually } from '../support/eventually.ts'
@@ -17,6 +19,8 @@ it("collects the young generation of the node's thread once for each 8 MiB from 
     profiler = new GCProfiler()
     profiler.start()
   }
+  // V8 puts off collections of the young generation while it marks the old one, so a full collection ends that first.
+  loadCollector()()
   try {
     for (let i = 0; i < 16; i++) host.send(new Uint8Array(MIB))
     await eventually(() => expect(collections).toHaveLength(16))
