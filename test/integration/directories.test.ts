@@ -176,21 +176,25 @@ describe('a directory of another cluster with the same name and secret', () => {
   it('gets no link to nodes that know that they belong to another cluster', async () => {
     const { logger, warnings } = recordWarnings()
     const mesh = closeAfterTest(await LoopbackMesh.startWithSpares({ ...quick, logger }, 3, 2))
-    // n5 bootstraps a cluster of its own.
+    // n5 bootstraps a cluster of its own. It would not if a member reached it first.
+    const members = mesh.ids.slice(0, 3)
+    await Promise.all(members.map((id) => mesh.stopNode(id)))
     await mesh.startNode('n5', { cluster: { n5: mesh.url('n5') } })
     await mesh.node('n5').ready()
     await mesh.stopNode('n5')
+    await Promise.all(members.map((id) => mesh.startNode(id)))
+    await Promise.all(members.map((id) => mesh.node(id).ready()))
     await mesh.startNode('n5')
     await mesh.node('n5').ready()
     const warning = /peer 'n5' belongs to another cluster of this name/
     await eventually(() => warnings.some(({ fields }) => warning.test(String(fields.error))))
-    for (const id of mesh.ids.slice(0, 3)) expect(await isLinked(mesh, id, 'n5')).toBe(false)
+    for (const id of members) expect(await isLinked(mesh, id, 'n5')).toBe(false)
     expect((await get(mesh.url('n1'), '/readyz')).status).toBe(200)
 
     // n4 knows no cluster yet. So it may have links to all nodes, until it belongs to one of the clusters.
     await mesh.startNode('n4')
     await eventually(async () => (await isLinked(mesh, 'n4', 'n5')) && (await isLinked(mesh, 'n5', 'n4')))
-    const leads = mesh.ids.slice(0, 3).find((id) => mesh.node(id).status().role === 'leader')!
+    const leads = members.find((id) => mesh.node(id).status().role === 'leader')!
     await eventually(() => isLinked(mesh, leads, 'n4'))
     const answer = await fetch(new URL('/cluster/add', mesh.url(leads).replace(/^ws/, 'http')), {
       method: 'POST',
