@@ -24,6 +24,8 @@ export interface SetupSettings {
   readonly binds: boolean
   /** The name of the queue to consume. Undefined for a queue that is private to this session. */
   readonly queue: string | undefined
+  /** Called after each later setup of a queue that does not outlast its session. */
+  readonly onMissed?: (() => unknown) | undefined
 }
 
 export interface ConsumerContext extends SessionContext {
@@ -59,6 +61,8 @@ export class ConsumerSetup {
    */
   #declaration: Partial<Pick<QueueInfo, 'durable' | 'exclusive'>> | undefined
   #isCreated = false
+  /** True once the first setup has succeeded. */
+  #wasCreated = false
   /**
    * The caller's abort signal, which applies to the commands of the first setup. It is undefined afterwards, since a
    * later abort closes the subscription instead.
@@ -152,13 +156,28 @@ export class ConsumerSetup {
     const isDeclared = rejection === undefined || rejection.code === 'Precondition'
     const problem = reasonOf(consuming) ?? reasonOf(binding) ?? this.#absence()
     if (problem === undefined) {
+      // A queue that is not durable may have lasted, since it had other consumers. The client cannot tell.
+      const { exclusive, durable } = this.#declaration ?? {}
+      const hasMissed = this.#wasCreated && (exclusive === true || durable === false)
       this.#isCreated = true
+      this.#wasCreated = true
+      if (hasMissed && !this.#resource.isOver) this.#reportMissed()
       if (queue !== undefined && rejection?.code === 'Precondition') this.#learnDeclaration(queue)
       return
     }
     const error = isDeclared ? problem : rejection
     void this.#sendAll(this.#endConsumer(error), this.#context.commandTimeoutMs)
     throw error
+  }
+
+  #reportMissed(): void {
+    const { pattern, queue, onMissed } = this.#settings
+    const { logger } = this.#context
+    const warn = () => logger.warn('a subscription may have missed messages, since its queue ended', { pattern, queue })
+    // The callback runs apart from the setup, which neither waits for it nor fails with it.
+    Promise.resolve()
+      .then(() => (onMissed ?? warn)())
+      .catch((error: unknown) => logger.error("a subscription's onMissed has failed", { pattern, queue, error }))
   }
 
   async #declare(): Promise<void> {

@@ -1,4 +1,5 @@
 /** The options of `subscribe` and `queue.consume`, and their validation. */
+import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import { delay, integer, positive, wholeNumber } from '../base/option-values.ts'
@@ -57,12 +58,18 @@ export interface SubscribeOptions {
    * with the next message, and ignores the late handler. Not for `for await` loops. Default: no limit.
    */
   readonly timeoutMs?: number | undefined
+  /**
+   * Called when the subscription may have missed messages, because its queue ended, as a private queue does with a lost
+   * session. The new queue is bound by then, so state that is fetched in this callback misses no later message. A
+   * reconnect that keeps the session loses nothing, and causes no call. Default: a warning in the log.
+   */
+  readonly onMissed?: (() => unknown) | undefined
   /** Aborts the call with `Aborted` while the subscription is being set up, and closes the subscription afterwards. */
   readonly signal?: AbortSignal | undefined
 }
 
 /** The options of `queue.consume`. */
-export type ConsumeOptions = Omit<SubscribeOptions, 'queue'>
+export type ConsumeOptions = Omit<SubscribeOptions, 'queue' | 'onMissed'>
 
 /** The options of `queue.consume` for a handler of batches. `concurrency` counts batches, and is 1 by default. */
 export interface ConsumeBatchOptions extends ConsumeOptions {
@@ -90,7 +97,7 @@ const CONSUME_OPTIONS: readonly (keyof ConsumeOptions)[] = [
   'timeoutMs',
   'signal',
 ]
-const SUBSCRIBE_OPTIONS: readonly (keyof SubscribeOptions)[] = ['queue', ...CONSUME_OPTIONS]
+const SUBSCRIBE_OPTIONS: readonly (keyof SubscribeOptions)[] = ['queue', ...CONSUME_OPTIONS, 'onMissed']
 
 export interface SubscribeSettings {
   readonly pattern: string
@@ -110,6 +117,7 @@ export interface SubscribeSettings {
   /** The time limit of a handler, milliseconds; 0: none. */
   readonly timeoutMs: number
   readonly batch?: BatchSettings
+  readonly onMissed?: (() => unknown) | undefined
   readonly signal: AbortSignal | undefined
 }
 
@@ -117,8 +125,11 @@ export interface SubscribeSettings {
 export function readSubscribeOptions({ name, schema }: Topic, options: SubscribeOptions): SubscribeSettings {
   rejectUnknown('subscribe', options, SUBSCRIBE_OPTIONS)
   checkPattern(name)
-  if (options.queue !== undefined) checkQueueName(options.queue)
-  return settingsOf(name, schema, true, options.queue, options)
+  const { queue, onMissed } = options
+  if (queue !== undefined) checkQueueName(queue)
+  if (onMissed !== undefined && typeof onMissed !== 'function')
+    throw new MeshError('Validation', 'onMissed must be a function')
+  return { ...settingsOf(name, schema, true, queue, options), onMissed }
 }
 
 /** Throws MeshError Validation. */
