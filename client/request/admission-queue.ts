@@ -4,8 +4,8 @@
  * whole. Once that has happened the responder is overloaded, and keeps the waits of such requests short until
  * the overload ends.
  *
- * A customer's share is half of the slots. Its requests beyond that are deferred: they wait in a line of its own, and
- * start only while the common line is empty.
+ * A customer's share is an equal part of the slots among the callers that run or wait, and at most half. Its requests
+ * beyond that are deferred: they wait in a line of its own, and start only while the common line is empty.
  */
 import { type Customer, Customers } from './customers.ts'
 import { LearnedLimit, PATIENT_FACTOR } from './learned-limit.ts'
@@ -38,15 +38,12 @@ export interface Queued<T extends Lined> extends Lined {
 
 export class AdmissionQueue<T extends Queued<T>> {
   readonly customers = new Customers<T>()
-  /** The slots that a customer may keep while others wait. */
-  readonly share: number
   readonly #concurrency: number
   /** Takes the place of a `concurrency` that the application has not set. */
   readonly learned: LearnedLimit | undefined
   readonly #line = new Line<T>()
   /** The customers with deferred requests, in the order of their turns. */
   readonly #deferring = new Set<Customer<T>>()
-  #overShare: Customer<T> | undefined
   #queued = 0
   #running = 0
   /** The time from a handler's start to its end, and the part of it that blocks the event loop. */
@@ -61,7 +58,6 @@ export class AdmissionQueue<T extends Queued<T>> {
 
   constructor(concurrency: number | undefined) {
     this.#concurrency = concurrency ?? Number.POSITIVE_INFINITY
-    this.share = Math.max(1, Math.floor(this.#concurrency / 2))
     this.learned = concurrency === undefined ? new LearnedLimit() : undefined
   }
 
@@ -77,14 +73,29 @@ export class AdmissionQueue<T extends Queued<T>> {
     return this.#running >= this.#concurrency
   }
 
-  /** The customer that runs more handlers than its share. No two can. */
-  get overShare(): Customer<T> | undefined {
-    return this.#overShare
+  /** The number of waiting requests that are not deferred. */
+  get lined(): number {
+    return this.#line.size
   }
 
-  /** Whether the request waits for a slot that another customer must give up. */
+  /** The slots that a customer may keep while others wait. */
+  get share(): number {
+    return Math.max(1, Math.floor(this.#concurrency / Math.max(2, this.customers.callers)))
+  }
+
+  get isAnyOverShare(): boolean {
+    return this.customers.anyRunsMore(this.share)
+  }
+
+  /** Whether the slots do not suffice for one request of each caller. */
+  get hasMoreCallersThanSlots(): boolean {
+    return this.customers.callers > this.#concurrency
+  }
+
+  /** Whether the request waits for a slot that a customer may have to give up. */
   claimsSlot(request: T): boolean {
-    return this.#overShare !== undefined && request.line === this.#line && this.isFull
+    if (request.line !== this.#line || !this.isFull) return false
+    return this.customers.anyRunsMore(this.hasMoreCallersThanSlots ? 0 : this.share)
   }
 
   /** Adds the request to the queue, unless it would wait too long. */
@@ -94,7 +105,7 @@ export class AdmissionQueue<T extends Queued<T>> {
     const ahead = isDeferred ? this.#queued : this.#line.size
     // An empty queue always admits, or else the averages of a slow period would never be corrected.
     if (ahead > 0) {
-      const isStalled = this.isFull && (isDeferred || this.#overShare === undefined)
+      const isStalled = this.isFull && (isDeferred || !this.isAnyOverShare)
       const stalledMs = isStalled ? nowMs - this.#progressMs : 0
       const waitMs = stalledMs + ahead * Math.max(this.#blocking.ms, this.#service.ms / this.#concurrency)
       const isOverloaded = nowMs < this.#overloadedUntilMs && leftMs < PATIENT_FACTOR * this.#declinedTimeMs
@@ -141,18 +152,26 @@ export class AdmissionQueue<T extends Queued<T>> {
     }
   }
 
-  /** Forgets a request that has ended, or was declined. Its customer's next one may then join the common line. */
+  /** Forgets a request that has ended, or was declined. Deferred requests may then join the common line. */
   leave(request: T): void {
     const { customer, line } = request
     if (line !== undefined) this.#remove(request)
-    if (customer === undefined) return
+    if (this.#deferring.size === 0) return this.customers.leave(customer)
+    const { share } = this
     this.customers.leave(customer)
-    if (!customer.deferred?.size || !this.#hasRoom(customer)) return
-    const next = customer.deferred.first
-    this.#remove(next)
-    this.#queued++
-    this.#line.push(next)
-    customer.lined++
+    if (this.share > share) for (const each of this.#deferring) this.#fillShare(each)
+    else if (customer !== undefined) this.#fillShare(customer)
+  }
+
+  /** Moves the customer's deferred requests to the common line, as far as its share has room. */
+  #fillShare(customer: Customer<T>): void {
+    while (customer.deferred?.size && this.#hasRoom(customer)) {
+      const next = customer.deferred.first
+      this.#remove(next)
+      this.#queued++
+      this.#line.push(next)
+      customer.lined++
+    }
   }
 
   /** Whether a request that has waited can still be answered in time. One that has hardly waited gets its chance. */
@@ -164,7 +183,7 @@ export class AdmissionQueue<T extends Queued<T>> {
   }
 
   started({ customer }: T, nowMs: number): void {
-    if (customer !== undefined && ++customer.running > this.share) this.#overShare = customer
+    if (customer !== undefined) this.customers.started(customer)
     this.#progressMs = nowMs
     this.#running++
   }
@@ -178,7 +197,10 @@ export class AdmissionQueue<T extends Queued<T>> {
   }
 
   ended({ customer }: T, startMs: number | undefined, nowMs: number): void {
-    if (customer !== undefined && --customer.running === this.share) this.#overShare = undefined
+    if (customer !== undefined) {
+      this.customers.ended(customer)
+      this.#fillShare(customer)
+    }
     this.#running--
     // Of handlers that overlap only one counts, since a single pause delays them all.
     if (startMs === undefined || startMs < this.#sampledMs) return

@@ -39,6 +39,8 @@ export class ChunkSender {
   #round = 0
   /** When the requester last read a chunk, or else when it asked for the stream. */
   #readMs: number
+  /** When a chunk was last produced while none was unread. */
+  #firstKeptMs = 0
   #end: StreamEnd = false
   #isStopped = false
   /** Set while `produce` waits for credit or for its turn. */
@@ -54,7 +56,16 @@ export class ChunkSender {
 
   /** Orders streams: first those that wait for their readers, and among equals the one that was read longest ago. */
   static idlestFirst(a: ChunkSender, b: ChunkSender): number {
-    return Number(b.#isFull || b.hasEnded) - Number(a.#isFull || a.hasEnded) || a.#readMs - b.#readMs
+    return Number(b.#waitsForReader) - Number(a.#waitsForReader) || a.#readMs - b.#readMs
+  }
+
+  get #waitsForReader(): boolean {
+    return this.#isFull || this.hasEnded
+  }
+
+  /** How long the requester has left chunks unread, if the stream waits for it. Otherwise 0. */
+  unreadMs(nowMs: number): number {
+    return this.#waitsForReader ? nowMs - Math.max(this.#readMs, this.#firstKeptMs) : 0
   }
 
   get produced(): number {
@@ -123,7 +134,7 @@ export class ChunkSender {
   }
 
   #push(chunk: Uint8Array): void {
-    this.#kept.push(chunk)
+    if (this.#kept.push(chunk) === 1) this.#firstKeptMs = this.#clock.now()
     this.#keptBytes += chunk.length
     this.#unsentBytes += chunk.length
     this.#onUnsent(this.produced - this.#sent === PART_CHUNKS || this.#unsentBytes >= PART_BYTES)

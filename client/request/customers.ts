@@ -27,6 +27,20 @@ export class Customers<T extends Lined> {
   /** Consecutive requests often have the same caller. */
   #lastCaller = ''
   #lastPrincipal: string | undefined
+  /** The open requests of callers that are no customers. */
+  #ofOthers = 0
+  /** At each index, the number of customers that run more handlers than that. */
+  readonly #runningMore: number[] = []
+
+  /** The number of callers with open requests. All that are no customers count as one. */
+  get callers(): number {
+    return this.#byPrincipal.size + Math.min(1, this.#ofOthers)
+  }
+
+  /** Whether any customer runs more than `count` handlers. */
+  anyRunsMore(count: number): boolean {
+    return (this.#runningMore[count] ?? 0) > 0
+  }
 
   /** Counts a request of `caller`, which is a `Caller` as JSON. Returns undefined if that is no customer. */
   enter(caller: string): Customer<T> | undefined {
@@ -34,14 +48,27 @@ export class Customers<T extends Lined> {
       this.#lastCaller = caller
       this.#lastPrincipal = principalOf(caller)
     }
-    if (this.#lastPrincipal === undefined) return undefined
+    if (this.#lastPrincipal === undefined) {
+      this.#ofOthers++
+      return undefined
+    }
     const customer = this.#byPrincipal.get(this.#lastPrincipal) ?? new Customer(this.#lastPrincipal)
     if (customer.open++ === 0) this.#byPrincipal.set(customer.principal, customer)
     return customer
   }
 
-  leave(customer: Customer<T>): void {
-    if (--customer.open === 0) this.#byPrincipal.delete(customer.principal)
+  started(customer: Customer<T>): void {
+    const before = customer.running++
+    this.#runningMore[before] = (this.#runningMore[before] ?? 0) + 1
+  }
+
+  ended(customer: Customer<T>): void {
+    this.#runningMore[--customer.running]!--
+  }
+
+  leave(customer: Customer<T> | undefined): void {
+    if (customer === undefined) this.#ofOthers--
+    else if (--customer.open === 0) this.#byPrincipal.delete(customer.principal)
   }
 }
 

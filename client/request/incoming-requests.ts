@@ -28,6 +28,7 @@ import { traceOf } from '../tracing/trace-context.ts'
 import { ChunkSender, SLICE_MS } from './chunk-sender.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
 import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
+import { streamsToEnd } from './streams-to-end.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
 export const OPEN_MAX = 16_384
@@ -324,7 +325,7 @@ export class IncomingRequests {
       }
       nextMs = Math.min(nextMs, claimMsOf(request))
     }
-    for (const [responder, count] of claims) this.#reclaim(responder, count)
+    for (const [responder, count] of claims) this.#reclaim(responder, count, nowMs)
     return Math.max(nextMs, nowMs + CHECK_GAP_MS)
   }
 
@@ -336,16 +337,14 @@ export class IncomingRequests {
     this.#startQueued()
   }
 
-  /** Ends up to `count` streams of the customer that is over its share. Its other handlers end by themselves. */
-  #reclaim({ admission: { overShare, share } }: Served, count: number): void {
-    if (overShare === undefined) return
-    const kept = this.open.all().filter((each) => each.customer === overShare && each.task && !each.cancelledBy)
-    const streams = kept.filter(({ stream }) => stream).sort((a, b) => ChunkSender.idlestFirst(a.stream!, b.stream!))
-    for (const request of streams.slice(0, Math.max(0, Math.min(count, kept.length - share))))
+  /** Ends up to `count` streams of customers, for the requests that wait. Their other handlers end by themselves. */
+  #reclaim(responder: Served, count: number, nowMs: number): void {
+    const holders = this.open.all().filter((each) => each.responder === responder && each.customer && each.hasSlot)
+    for (const request of streamsToEnd(responder.admission, holders, count, nowMs))
       this.#endStream(
         request,
         'Aborted',
-        "the stream was ended, since others wait and its caller had over half of the responder's slots",
+        "the stream was ended, since others wait and its caller had more than its share of the responder's slots",
       )
   }
 

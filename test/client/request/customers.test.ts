@@ -81,7 +81,7 @@ it('gives a single slot to customers in turn', async () => {
   expect(started).toEqual(['ann1', 'bob1', 'ann2', 'bob2', 'ann3', 'bob3'])
 })
 
-it("ends a customer's idlest streams for those who wait, down to half of the slots", async () => {
+it("ends a customer's idlest streams for those who wait, down to its share", async () => {
   const { node, clock, started, ask, failed } = await responder(6, ({ body, signal }) =>
     body === 'ann1' ? sleep(clock, HOUR_MS, signal) : endless(),
   )
@@ -99,7 +99,71 @@ it("ends a customer's idlest streams for those who wait, down to half of the slo
   ])
   await ask('service', 3, HOUR_MS, WINDOW_BYTES)
   await clock.advance(5_000)
-  expect([failed().slice(2), started.slice(8)]).toEqual([['ann5'], ['service1']])
+  expect([failed().slice(2), started.slice(8)]).toEqual([
+    ['ann5', 'ann6'],
+    ['service1', 'service2'],
+  ])
+})
+
+it.each(['eve', 'service'])('ends streams of two customers that hold half of the slots each, for %s', async (sub) => {
+  const { clock, started, ask, failed } = await responder(8, endless)
+  for (const holder of ['ann', 'bob']) await ask(holder, 4, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(6_000)
+  await ask(sub, 2, 5_000, WINDOW_BYTES)
+  await clock.advance(600)
+  expect([failed(), started.slice(8)]).toEqual([
+    ['ann1', 'bob1'],
+    [`${sub}1`, `${sub}2`],
+  ])
+  // They cannot take the slots back, neither from the newcomer nor from each other.
+  for (const holder of ['ann', 'bob']) await ask(holder, 1, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(5_000)
+  expect([failed().length, started.length]).toEqual([2, 10])
+})
+
+it('gives the next free slot to a newcomer, while three customers have backlogs of slow calls', async () => {
+  const { clock, started, ask, failed } = await responder(6, ({ body }) => sleep(clock, body === 'eve1' ? 5 : 2_000))
+  for (const sub of ['ann', 'bob', 'joe']) await ask(sub, 50)
+  await clock.advance(20_500)
+  const before = started.length
+  await ask('eve', 1, 5_000)
+  await clock.advance(2_000)
+  expect([started[before], failed()]).toEqual(['eve1', []])
+})
+
+it("ends a customer's only stream if it is not read, and there are more callers than slots", async () => {
+  const { node, clock, started, ask, failed } = await responder(3, ({ body, signal }) =>
+    body === 'joe1' ? sleep(clock, HOUR_MS, signal) : endless(),
+  )
+  for (const sub of ['joe', 'bob', 'ann']) await ask(sub, 1, HOUR_MS, WINDOW_BYTES)
+  let read = 0
+  const pass = async (seconds: number) => {
+    for (let second = 0; second < seconds; second++) {
+      await clock.advance(1_000)
+      read++
+      node.socket.say(FrameKind.feedback, [
+        ['joe1', 0, 0, 0, 0, WINDOW_BYTES],
+        ['bob1', 0, read, read, 0, WINDOW_BYTES],
+        ...(failed().includes('ann1') ? [] : [['ann1', 0, 0, 0, 0, WINDOW_BYTES] as const]),
+      ])
+    }
+  }
+  for (const sub of ['eve', 'kim']) await ask(sub, 1, HOUR_MS, WINDOW_BYTES)
+  await pass(14)
+  expect(failed()).toEqual([])
+  await pass(6)
+  expect([failed(), started.slice(3)]).toEqual([['ann1'], ['eve1']])
+})
+
+it('ends only one stream for one request, although the slot is freed late', async () => {
+  const { clock, started, ask, failed } = await responder(8, async function* () {
+    yield 'a row'
+    await never()
+  })
+  await ask('ann', 8, HOUR_MS, WINDOW_BYTES)
+  await ask('bob', 1, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(5_000)
+  expect([failed(), started.slice(8)]).toEqual([['ann1'], ['bob1']])
 })
 
 it.each([
@@ -154,12 +218,14 @@ it.each([
 it('gives a customer more than its share only while all who wait have theirs, and loses no request', async () => {
   interface Request extends Queued<Request> {
     readonly sub: string
+    /** A request that has been within its customer's share keeps its place when the share shrinks. */
+    largestShare: number
   }
   const step = fc.tuple(fc.constantFrom('ann', 'ann', 'bob', 'eve', '', 'end', 'end', 'cancel'), fc.nat(99))
   const check = (concurrency: number, steps: [string, number][]) => {
     const admission = new AdmissionQueue<Request>(concurrency)
     const [running, queued]: [Request[], Request[]] = [[], []]
-    const hasShare = (sub: string) => sub !== '' && running.filter((each) => each.sub === sub).length >= admission.share
+    const has = (sub: string, slots: number) => sub !== '' && running.filter((each) => each.sub === sub).length >= slots
     for (const [sub, drawn] of steps) {
       if (sub === 'end' || sub === 'cancel') {
         const from = sub === 'end' ? running : queued
@@ -168,19 +234,23 @@ it('gives a customer more than its share only while all who wait have theirs, an
         if (request) admission.leave(request)
       } else {
         const customer = admission.customers.enter(sub && JSON.stringify({ placeholders: { user: 'web', sub } }))
-        queued.push({ sub, customer, line: undefined })
+        queued.push({ sub, customer, line: undefined, largestShare: 0 })
         expect(admission.offer(queued.at(-1)!, HOUR_MS, 0)).toBe(true)
       }
+      for (const each of queued) each.largestShare = Math.max(each.largestShare, admission.share)
       while (admission.queued > 0 && !admission.isFull) {
         const request = admission.take()
         const oldestOfCaller = queued.findIndex(({ sub }) => sub === request.sub)
         expect(queued.splice(oldestOfCaller, 1)[0]).toBe(request)
-        if (hasShare(request.sub)) expect(queued.every(({ sub }) => hasShare(sub))).toBe(true)
+        if (has(request.sub, request.largestShare))
+          expect(queued.every(({ sub }) => has(sub, admission.share))).toBe(true)
         admission.started(request, 0)
         running.push(request)
       }
-      const over = running.find(({ customer }) => customer !== undefined && customer.running > admission.share)
-      expect([admission.queued, admission.overShare === over?.customer]).toEqual([queued.length, true])
+      const callers = new Set([...running, ...queued].map(({ sub }) => sub)).size
+      const share = Math.max(1, Math.floor(concurrency / Math.max(2, callers)))
+      const isOver = running.some(({ customer }) => customer !== undefined && customer.running > share)
+      expect([admission.queued, admission.share, admission.isAnyOverShare]).toEqual([queued.length, share, isOver])
     }
   }
   await fc.assert(fc.property(fc.integer({ min: 1, max: 7 }), fc.array(step, { size: 'medium' }), check), {
