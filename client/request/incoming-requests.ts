@@ -27,7 +27,7 @@ import type { SessionContext } from '../publish/session-context.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { ChunkSender, SLICE_MS } from './chunk-sender.ts'
 import { OpenRequest, OpenRequests, type Served } from './open-requests.ts'
-import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf } from './reply.ts'
+import { chunkOf, discard, encodeAnswer, isStreamed, iteratorOf, repliedElsewhere } from './reply.ts'
 import { streamsToEnd } from './streams-to-end.ts'
 
 /** The maximum number of requests that run or wait. Further ones are declined. */
@@ -96,7 +96,8 @@ export class IncomingRequests {
   /** Returns the request if its handler may start now. Otherwise queues or declines it. */
   #admit(item: RequestedItem, responder: Served, wallMs: number, nowMs: number): OpenRequest | undefined {
     const [id, topic, bytes, leftMs, , caller, windowBytes] = item
-    if (this.open.size >= OPEN_MAX) return void this.#reply([id, null, 'the responder is overloaded', BUSY])
+    if (this.open.size >= OPEN_MAX || responder.raw?.budget.fits(bytes.length) === false)
+      return void this.#reply([id, null, 'the responder is overloaded', BUSY])
     // The time of a stream applies only until its handler starts.
     const timeMs = windowBytes > 0 ? Number.POSITIVE_INFINITY : leftMs
     const message = new ReceivedRequest({ id, topic, wallMs, bytes }, timeMs, caller)
@@ -194,7 +195,7 @@ export class IncomingRequests {
   /** Returns true if the request is done with at once. */
   #run(request: OpenRequest): boolean {
     const { message, responder, stream } = request
-    const { problem } = message
+    const problem = responder.raw !== undefined && message.areHeadersReadable ? undefined : message.problem
     if (problem !== undefined) {
       this.#reply([message.id, null, `the request cannot be decoded: ${errorText(problem.cause)}`])
       return true
@@ -229,6 +230,7 @@ export class IncomingRequests {
       request.responder.admission.progressed(this.#context.clock.now())
       return false
     }
+    if (answer === repliedElsewhere) return true
     try {
       if (isStreamed(answer)) {
         discard(answer)
@@ -376,6 +378,11 @@ export class IncomingRequests {
   /** Has each stream send a part, from which its requester sees what was lost with the previous socket. */
   attached(): void {
     for (const request of this.open.all()) if (request.stream !== undefined) this.#unflushed.add(request)
+  }
+
+  /** Answers a request by its token, whichever client of the cluster has got it. */
+  answer(item: ReplyItem): void {
+    this.#reply(item)
   }
 
   #reply(item: ReplyItem): void {
