@@ -133,7 +133,7 @@ export class JobQueries {
         }
         const query = { message: this.#read(id), waitMs: Math.ceil(Math.min(leftMs, requestTimeoutMs / 2)), isRepeated }
         const [job] = await this.#query('job', query, signal, leftMs)
-        if (job !== undefined) return resultOf(await this.#validated(job))
+        if (job !== undefined) return resultOf(await this.#validated(job, true))
         cause = undefined
         isRepeated = true
       } catch (error) {
@@ -208,14 +208,18 @@ export class JobQueries {
     throw new MeshError('Precondition', `${problem}; name one by its id: ${jobs.map(({ id }) => id).join(', ')}`)
   }
 
-  /** Returns the job with the schema's output as its result or progress. Rejects with Validation. */
-  async #validated(job: Job): Promise<Job> {
+  /**
+   * Returns the job with the schema's output as its result or progress. Rejects with Validation. A job that has
+   * completed without a value keeps that state whatever the schema says, unless the caller `needsResult`.
+   */
+  async #validated(job: Job, needsResult = false): Promise<Job> {
     const field = job.state === 'completed' ? 'result' : 'progress'
     const schema = this.#schemas[field]
     if (schema === undefined || job.omitted !== undefined || (field === 'progress' && !(field in job))) return job
     const checked = await validateBody(schema, job[field], `the ${field} of the job ${job.id}`, field)
-    if (checked.error !== undefined) throw checked.error
-    return { ...job, [field]: checked.value }
+    if (checked.error === undefined) return { ...job, [field]: checked.value }
+    if (field === 'result' && job.result === undefined && !needsResult) return job
+    throw checked.error
   }
 
   #read(id: string): { session: number; sequence: number } {
