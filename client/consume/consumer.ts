@@ -107,6 +107,10 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#incarnation
   }
 
+  get queue(): string {
+    return this.#queue
+  }
+
   get idPrefix(): string {
     return this.#settles.idPrefix
   }
@@ -323,11 +327,11 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return this.#leases.extend(delivery, ms)
   }
 
-  report(delivery: Delivery, report: JobReport): Promise<void> {
+  report(delivery: OpenDelivery, report: JobReport): Promise<void> {
     return this.#settles.settle(this.#reported(delivery, report))
   }
 
-  reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined {
+  reportAhead(delivery: OpenDelivery, settlement: Settlement): Promise<void> | undefined {
     const report = this.#finalReport(delivery, settlement)
     return report && this.report(delivery, report)
   }
@@ -506,7 +510,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     return readChildren(this.#settles.query, { queue: this.#queue, session, sequence, idPrefix: this.idPrefix })
   }
 
-  #reported({ number }: Delivery, report: JobReport): Settle {
+  #reported({ number }: OpenDelivery, report: JobReport): Settle {
     return { consumer: this.#incarnation!, delivery: number, outcome: SettleOutcome.reported, ms: 0, report }
   }
 

@@ -4,18 +4,24 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
+import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
+import { ProgressSender, reportOf } from './job-report.ts'
 import type { Settlement } from './settlement.ts'
 
 export type JobRow = Pick<IncomingDelivery, 'session' | 'sequence' | 'keepsResults'>
 
 export interface ForwardedHolder {
+  readonly queue: string
   settle(delivery: ForwardedDelivery, settlement: Settlement): Promise<void>
   settleQuietly(delivery: ForwardedDelivery, settlement: Settlement): void
   ackOf(delivery: ForwardedDelivery): DeliveryAck
   settled(delivery: ForwardedDelivery): void
+  report(delivery: ForwardedDelivery, report: JobReport): Promise<void>
+  reportAhead(delivery: ForwardedDelivery, settlement: Settlement): Promise<void> | undefined
 }
 
+const progressSenders = new WeakMap<ForwardedDelivery, ProgressSender>()
 const noJob: JobRow = { session: 0, sequence: 0 }
 
 export class ForwardedDelivery {
@@ -41,6 +47,10 @@ export class ForwardedDelivery {
     return undefined
   }
 
+  get queue(): string {
+    return this.#holder.queue
+  }
+
   /** False once the message is settled, or is back in its queue. */
   get isOpen(): boolean {
     return this.#state === 'open'
@@ -56,6 +66,22 @@ export class ForwardedDelivery {
   /** Settles the message without waiting for the result, which is cheaper. Does nothing if the delivery is not open. */
   end(settlement: Settlement): void {
     if (this.isOpen) this.#holder.settleQuietly(this, settlement)
+  }
+
+  /** Reports the job's progress, if its queue keeps results. Throws PayloadTooLarge or Validation. */
+  progress(value: unknown): Promise<void> | undefined {
+    if (this.row.keepsResults !== true) return undefined
+    const send = async (report: JobReport) => {
+      if (this.isOpen) await this.#holder.report(this, report)
+    }
+    const sender = progressSenders.get(this) ?? new ProgressSender(send)
+    progressSenders.set(this, sender)
+    return sender.add(reportOf(this.row, ReportKind.progress, value))
+  }
+
+  /** Sends the job's result before the transaction that acknowledges the job, if its queue keeps results. */
+  reportAhead(settlement: Settlement): Promise<void> | undefined {
+    return this.#holder.reportAhead(this, settlement)
   }
 
   /** Makes the delivery part of a transaction. Throws if it is not open. */

@@ -12,6 +12,7 @@ import { Tag } from '../../wire/values/tokens.ts'
 import { type StandardSchema, type ValidationResult, validateBody } from './schema.ts'
 
 const nothing = new Uint8Array(0)
+const noParts = { body: nothing, properties: undefined }
 const notDecoded = Symbol('not decoded')
 
 export abstract class LazyContent {
@@ -27,6 +28,19 @@ export abstract class LazyContent {
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
+  }
+
+  /** The whole encoded message, which an adapter passes on. */
+  static bytesOf(content: LazyContent): Uint8Array {
+    return content.#bytes
+  }
+
+  /** Like `bytesOf`, but leaves the message without a body and properties, so that its bytes can be collected. */
+  static takeBytes(content: LazyContent): Uint8Array {
+    const bytes = content.#bytes
+    content.#bytes = nothing
+    content.#parts = noParts
+    return bytes
   }
 
   /** Releases the message's bytes. Body and properties cannot be read afterwards. */

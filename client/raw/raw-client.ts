@@ -8,10 +8,11 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import { isDeletion } from '../../wire/frames/deletions.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
+import type { ReplyItem } from '../../wire/frames/requests.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
 import type { MessageAttributes } from '../../wire/message/attributes.ts'
-import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { checkQueueName, checkTopic } from '../../wire/model/name-checks.ts'
 import type { Definitions } from '../admin/definitions/definitions.ts'
 import { importDefinitions } from '../admin/definitions/import.ts'
 import { readDefinitions } from '../admin/definitions/schema.ts'
@@ -19,13 +20,20 @@ import { sleep, within } from '../base/timeouts.ts'
 import { Client } from '../client.ts'
 import type { ReceivedMessage, SqsReceiveOptions } from '../consume/sqs-receives.ts'
 import type { Delivery } from '../message/delivery.ts'
+import { checkSize } from '../message/encode.ts'
 import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
+import { LazyContent } from '../message/lazy-content.ts'
+import type { Message } from '../message/message.ts'
+import type { RequestReplyMessage } from '../message/request-reply-message.ts'
 import type { BatchAck } from '../publish/pending-batch.ts'
 import type { OnResult, Packed, PubAck, Result } from '../publish/pending-items.ts'
 import { contentOf, type TransactionContent, type TransactionResult } from '../publish/pending-transaction.ts'
+import { ChunkReceiver } from '../request/chunk-receiver.ts'
+import type { PreparedRequest } from '../request/requester.ts'
 import type { Session } from '../session.ts'
 import { type RawConsumeOptions, RawConsumer, type RawConsumerCallbacks } from './raw-consumer.ts'
 import { RawDelivery } from './raw-delivery.ts'
+import { type RawHandler, RawResponder, type RawRespondOptions } from './raw-responder.ts'
 
 const QUERY_RETRY_MS = 100
 
@@ -70,6 +78,40 @@ export class RawClient {
    */
   async sendPipeline(builder: PublishFrameBuilder, stallMs = 0): Promise<void> {
     await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs + stallMs, 'pipeline')
+  }
+
+  /** Sends an encoded request, and resolves with the encoded reply. Rejects as `request` does. */
+  async request(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal): Promise<Uint8Array> {
+    const request = prepare(topic, message, timeoutMs, signal)
+    return bytesOf(await this.#session.requests.send(request, request.timeoutMs))
+  }
+
+  /** Sends an encoded request, and yields the encoded chunks of its reply. Throws as `requestStream` does. */
+  async *requestStream(
+    topic: string,
+    message: Uint8Array,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array, void> {
+    const request = prepare(topic, message, timeoutMs, signal)
+    const send = () => this.#session.requests.send(request, request.timeoutMs, 0, stream)
+    const stream: ChunkReceiver = new ChunkReceiver(topic, signal, send)
+    for await (const chunk of stream) yield bytesOf(chunk)
+  }
+
+  /** Registers a responder whose requests stay encoded. Rejects as `respond` does. */
+  respond(pattern: string, options: RawRespondOptions, handler: RawHandler): Promise<RawResponder> {
+    return RawResponder.open(this.#session.responders, pattern, options, handler)
+  }
+
+  /** Answers the request with this token, whichever client has got it. An answer that comes too late is dropped. */
+  answer(item: ReplyItem): void {
+    this.#session.responders.incoming.answer(item)
+  }
+
+  /** Sends the requests and replies of this turn now, since closing the client would drop them. */
+  flush(): void {
+    this.#context.sendNow()
   }
 
   /** True if so many bytes are waiting for their outcome that the adapter should delay further batches. */
@@ -180,6 +222,17 @@ export class RawClient {
     if (acks.length === 0 && messages.length === 0) return { ids: [] }
     return await this.#session.publisher.transact(enlist(acks, messages), undefined, undefined)
   }
+}
+
+function prepare(topic: string, message: Uint8Array, givenMs: number, signal: AbortSignal): PreparedRequest {
+  checkTopic(topic)
+  checkSize(message, limits.smallMessageBytesMax)
+  const timeoutMs = Math.min(givenMs, limits.delayMsMax)
+  return { topic, message, timeoutMs, signal, parent: undefined, validation: undefined, isRaw: true }
+}
+
+function bytesOf(reply: Message): Uint8Array {
+  return LazyContent.bytesOf(reply as RequestReplyMessage)
 }
 
 function enlist(deliveries: readonly ForwardedDelivery[], messages: readonly Packed[]): TransactionContent {

@@ -1,17 +1,26 @@
 /** The requests that a client has got as a responder and not finished: queued, running, or streaming. */
 import type { MeshError } from '../../wire/errors.ts'
 import type { ParentRequest, Task } from '../base/handler-context.ts'
+import { LazyContent } from '../message/lazy-content.ts'
 import type { ReceivedRequest } from '../message/request-reply-message.ts'
 import type { AdmissionQueue, Queued } from './admission-queue.ts'
 import type { ChunkSender } from './chunk-sender.ts'
 import type { Customer } from './customers.ts'
 import type { RequestHandler } from './reply.ts'
 
+export interface ByteBudget {
+  fits(bytes: number): boolean
+  /** A negative number frees bytes. */
+  add(bytes: number): void
+}
+
 /** A responder, as far as its requests need it. */
 export interface Served {
   readonly pattern: string
   readonly handler: RequestHandler
   readonly admission: AdmissionQueue<OpenRequest>
+  /** Set for an adapter's responder, whose requests are not decoded (raw-responder.ts). */
+  readonly raw?: { readonly budget: ByteBudget; readonly isCancelled: boolean } | undefined
 }
 
 export class OpenRequest implements ParentRequest, Queued<OpenRequest> {
@@ -91,12 +100,14 @@ export class OpenRequests {
   }
 
   add(request: OpenRequest): void {
+    request.responder.raw?.budget.add(LazyContent.bytesOf(request.message).length)
     request.at = this.#all.push(request) - 1
     this.#byToken?.set(request.message.id, request)
   }
 
   remove(request: OpenRequest): void {
     request.responder.admission.leave(request)
+    request.responder.raw?.budget.add(-LazyContent.bytesOf(request.message).length)
     const last = this.#all.pop()!
     if (last !== request) {
       this.#all[request.at] = last

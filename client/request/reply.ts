@@ -50,8 +50,21 @@ export type RequestHandler<Ask = unknown, Answer = unknown> = (
   request: RequestMessage<Ask>,
 ) => RequestAnswer<Answer> | Promise<RequestAnswer<Answer>>
 
+/** What an adapter's handler returns to free its slot. The reply is sent by the request's token. */
+export const repliedElsewhere = Symbol('replied elsewhere')
+
+/** A chunk that an adapter has encoded. */
+export class EncodedAnswer {
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+}
+
 /** Encodes a reply, or a chunk of one. Throws MeshError Validation or PayloadTooLarge. */
 export function encodeAnswer(answer: unknown, correlationId: string | undefined): Uint8Array {
+  if (answer instanceof EncodedAnswer) return answer.bytes
   if (!(answer instanceof Reply))
     return encodeRequestOrReply(answer, correlationId === undefined ? undefined : { correlationId })
   if (isStreamed(answer.body)) {

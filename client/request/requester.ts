@@ -97,6 +97,8 @@ export interface PreparedRequest {
   readonly parent: ParentRequest | undefined
   /** Set while an asynchronous validator runs. */
   readonly validation: Promise<ValidationResult> | undefined
+  /** Set by an adapter, which passes the reply on without decoding it. */
+  readonly isRaw?: true
 }
 
 interface Waiting {
@@ -104,6 +106,7 @@ interface Waiting {
   /** Infinity while the application does not wait for a stream's next chunk. */
   deadlineMs: number
   isSent: boolean
+  readonly isRaw: boolean
   stream: ChunkReceiver | undefined
   /** Stops watching the signal and the parent request. */
   unwatch: (() => void) | undefined
@@ -208,7 +211,7 @@ export class Requester {
     }
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
     const number = ++this.#lastNumber
-    const replied = this.#wait(number, topic, timeoutMs, signal, parent)
+    const replied = this.#wait(number, request, timeoutMs)
     const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request.timeoutMs)
     const row = [number, topic, timeoutMs, message] as const
     this.#pushUnsent(windowBytes + listener === 0 ? row : [...row, windowBytes, listener])
@@ -306,9 +309,9 @@ export class Requester {
     }
   }
 
-  #resolve(number: number, { topic, resolve }: Waiting, bytes: Uint8Array, wallMs: number): void {
+  #resolve(number: number, { topic, isRaw, resolve }: Waiting, bytes: Uint8Array, wallMs: number): void {
     const reply = new RequestReplyMessage({ id: `reply-${number}`, topic, wallMs, bytes })
-    const { problem } = reply
+    const problem = isRaw ? undefined : reply.problem
     if (problem !== undefined) {
       return this.#reject(number, new MeshError('Protocol', problem.message, { outcome: 'applied', cause: problem }))
     }
@@ -336,18 +339,13 @@ export class Requester {
     this.#unsentRequests.push(row)
   }
 
-  #wait(
-    number: number,
-    topic: string,
-    timeoutMs: number,
-    signal: AbortSignal | undefined,
-    parent: ParentRequest | undefined,
-  ): Promise<Message> {
+  #wait(number: number, { topic, signal, parent, isRaw }: PreparedRequest, timeoutMs: number): Promise<Message> {
     const deadlineMs = this.#context.scheduleCall() + timeoutMs
     this.#deadlines.add(deadlineMs)
     const unwatch = signal === undefined && parent === undefined ? undefined : this.#watch(number, signal, parent)
     return new Promise((resolve) => {
-      this.#waiting.set(number, { topic, deadlineMs, isSent: false, stream: undefined, unwatch, resolve })
+      const waiting = { topic, deadlineMs, isSent: false, isRaw: isRaw === true, stream: undefined, unwatch, resolve }
+      this.#waiting.set(number, waiting)
     })
   }
 

@@ -62,6 +62,7 @@ export class Responders {
     { name: pattern, schema, answerSchema }: Topic,
     handler: RequestHandler,
     options: RespondOptions | undefined,
+    raw?: Served['raw'],
   ): Promise<Subscription> {
     const signal = rejectUnknown('respond', options, ['concurrency', 'signal'])
     const given = options ? options.concurrency : undefined
@@ -76,6 +77,7 @@ export class Responders {
       this,
       this.#context.clock,
     )
+    responder.raw = raw
     this.#responders.add(responder)
     responder.signal = signal
     try {
@@ -101,7 +103,10 @@ export class Responders {
     this.incoming.requested(items, this.#responderFor)
   }
 
-  readonly #responderFor = ([, , , , listener]: RequestedItem) => this.#byListener.get(listener)
+  readonly #responderFor = ([, , , , listener]: RequestedItem) => {
+    const responder = this.#byListener.get(listener)
+    return responder?.raw?.isCancelled ? undefined : responder
+  }
 
   sessionLost(error: MeshError): void {
     this.incoming.abandon(error)
@@ -202,6 +207,7 @@ class Responder implements Subscription, Served {
   readonly handler: RequestHandler
   readonly admission: AdmissionQueue<OpenRequest>
   readonly outcome = new ClosedPromise()
+  raw: Served['raw']
   readonly #responders: Responders
   /** The number under which the cluster has registered this responder; undefined while it is not registered. */
   listener: number | undefined
