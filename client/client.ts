@@ -6,12 +6,13 @@ import { checkText } from '../wire/model/name-checks.ts'
 import { placeholdersOf } from '../wire/model/permissions/principal.ts'
 import type { Permissions } from '../wire/model/permissions/types.ts'
 import type { UserUsage } from '../wire/model/quotas.ts'
-import { Admin } from './admin/admin.ts'
+import type { Admin } from './admin/admin.ts'
 import { type CallOptions, onAbort } from './base/abort.ts'
 import { throwWithCaller } from './base/caller-stack.ts'
 import type { Clock } from './base/clock.ts'
 import type { Settings } from './base/connect-options.ts'
 import { callers, closedFor, handlerDone, type Task, type Tasks } from './base/handler-context.ts'
+import type { OnDemand } from './base/on-demand.ts'
 import { positive } from './base/option-values.ts'
 import { isOptions, rejectUnknown } from './base/options.ts'
 import type { Status } from './base/status.ts'
@@ -31,6 +32,7 @@ import {
 } from './queue/dead-letter-counts.ts'
 import { findMessage, type MessageWhereabouts } from './queue/find.ts'
 import { type CheckedFlowJob, type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
+import { type QueueOperations, queueOperations } from './queue/operations.ts'
 import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
@@ -40,7 +42,7 @@ import type { ResponderResult } from './request/request-calls.ts'
 import type { RequestOptions } from './request/requester.ts'
 import type { RespondOptions } from './request/responders.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
-import { Schedules } from './schedule/schedules.ts'
+import type { Schedules } from './schedule/schedules.ts'
 import { closedError, Session } from './session.ts'
 import { Store } from './stream/store.ts'
 import { Stream } from './stream/stream.ts'
@@ -84,6 +86,18 @@ export interface DrainReport {
   readonly unfinished: number
 }
 
+type Operations = OnDemand<QueueOperations & { readonly Schedules: typeof Schedules }>
+
+/**
+ * What differs between the entry points for Node and for browsers, apart from the socket.
+ *
+ * @internal
+ */
+export interface Platform {
+  /** Provides the code of client/operations.ts. Only the entry points import it, so that a page can load it later. */
+  operationsOf(session: Session, settings: Settings): { readonly admin: Admin; readonly operations: Operations }
+}
+
 const DRAIN_TIMEOUT_MS = 30_000
 const CLOSE_MS = 2_000
 /** How long `close` waits for the end of its session, if the cluster has already let earlier calls time out. */
@@ -107,16 +121,18 @@ export class Client implements AsyncDisposable {
   readonly #session: Session
   readonly #settings: Settings
   readonly #clock: Clock
-  readonly #schedules: Schedules
+  readonly #operations: Operations
   #draining: Promise<DrainReport> | undefined
   #closing: Promise<void> | undefined
 
-  private constructor(session: Session, settings: Settings, clock: Clock) {
+  private constructor(session: Session, settings: Settings, clock: Clock, platform: Platform) {
     this.#session = session
     this.#settings = settings
     this.#clock = clock
-    this.#schedules = new Schedules(session, settings.publishTimeoutMs)
-    this.admin = new Admin(session, settings)
+    const { admin, operations } = platform.operationsOf(session, settings)
+    this.#operations = operations
+    this.admin = admin
+    queueOperations.set(session, operations)
   }
 
   /**
@@ -157,14 +173,14 @@ export class Client implements AsyncDisposable {
    *
    * @internal
    */
-  static open(settings: Settings, openSocket: OpenSocket, clock: Clock): Promise<Client> {
+  static open(settings: Settings, openSocket: OpenSocket, clock: Clock, platform: Platform): Promise<Client> {
     const opening = new Promise<Client>((resolve, reject) => {
       const { signal, connectTimeoutMs } = settings
       const done = (error?: MeshError) => {
         cancelTimer()
         cancelNotice()
         cancelAbort()
-        if (error === undefined) return resolve(new Client(session, settings, clock))
+        if (error === undefined) return resolve(new Client(session, settings, clock, platform))
         session.end(error)
         reject(error)
       }
@@ -326,22 +342,22 @@ export class Client implements AsyncDisposable {
     message: ScheduleMessage<Given> & (undefined extends Given ? unknown : { readonly body: unknown }),
     options?: CallOptions,
   ): Promise<void> {
-    return await this.#schedules.set(id, rule, message, rejectUnknown('schedule', options))
+    return await this.#schedules('schedule', options, (schedules, signal) => schedules.set(id, rule, message, signal))
   }
 
   /** Removes a schedule, and resolves with whether it existed. Messages that it has published stay in their queues. */
   async unschedule(id: string, options?: CallOptions): Promise<boolean> {
-    return await this.#schedules.remove(id, rejectUnknown('unschedule', options))
+    return await this.#schedules('unschedule', options, (schedules, signal) => schedules.remove(id, signal))
   }
 
   /** Lists the user's own schedules, or all with the permission `observe`, in the order of their ids. */
   async schedules(options?: CallOptions): Promise<Schedule[]> {
-    return await this.#schedules.list(rejectUnknown('schedules', options))
+    return await this.#schedules('schedules', options, (schedules, signal) => schedules.list(signal))
   }
 
   /** Returns one schedule with its `message`, or undefined if there is none that the user may see. */
   async getSchedule(id: string, options?: CallOptions): Promise<Schedule | undefined> {
-    return await this.#schedules.get(id, rejectUnknown('getSchedule', options))
+    return await this.#schedules('getSchedule', options, (schedules, signal) => schedules.get(id, signal))
   }
 
   /**
@@ -350,7 +366,7 @@ export class Client implements AsyncDisposable {
    * or `QueueFull` if no queue or stream would take the message.
    */
   async runSchedule(id: string, options?: CallOptions): Promise<PubAck> {
-    return await this.#schedules.run(id, rejectUnknown('runSchedule', options))
+    return await this.#schedules('runSchedule', options, (schedules, signal) => schedules.run(id, signal))
   }
 
   /**
@@ -358,7 +374,7 @@ export class Client implements AsyncDisposable {
    * still works. Rejects with `NotFound` if there is no such schedule.
    */
   async pauseSchedule(id: string, options?: CallOptions): Promise<void> {
-    await this.#schedules.setPaused(id, true, rejectUnknown('pauseSchedule', options))
+    await this.#schedules('pauseSchedule', options, (schedules, signal) => schedules.setPaused(id, true, signal))
   }
 
   /**
@@ -366,7 +382,7 @@ export class Client implements AsyncDisposable {
    * the owner, which needs the permission `manage`, and the schedule's `missed` applies to those runs.
    */
   async resumeSchedule(id: string, options?: CallOptions): Promise<void> {
-    await this.#schedules.setPaused(id, false, rejectUnknown('resumeSchedule', options))
+    await this.#schedules('resumeSchedule', options, (schedules, signal) => schedules.setPaused(id, false, signal))
   }
 
   /**
@@ -624,6 +640,16 @@ export class Client implements AsyncDisposable {
   /** The same as `close()`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  #schedules<T>(
+    name: string,
+    options: CallOptions | undefined,
+    call: (schedules: Schedules, signal: AbortSignal | undefined) => Promise<T>,
+  ): Promise<T> {
+    const signal = rejectUnknown(name, options)
+    const { publishTimeoutMs } = this.#settings
+    return this.#operations(options, (code) => call(new code.Schedules(this.#session, publishTimeoutMs), signal))
   }
 
   async #respond(pattern: string | Topic, handler: RequestHandler, options?: RespondOptions): Promise<Subscription> {

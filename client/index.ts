@@ -1,13 +1,22 @@
 /** The client's entry point for Node. */
 
-import type { Connectable, PartialConnectOptions } from './base/connect-options.ts'
+import { type Clock, systemClock } from './base/clock.ts'
+import type { Connectable, ConnectOptions, PartialConnectOptions } from './base/connect-options.ts'
 import type { ClientTlsOptions } from './base/tls-options.ts'
-import type { Client } from './client.ts'
-import { connectByUrl, localServers } from './connect.ts'
+import type { Client, Platform } from './client.ts'
+import { connectBySocket, connectByUrl, localServers } from './connect.ts'
 import type { OpenSocket } from './connection/socket.ts'
 import { openWebSocket } from './connection/ws-socket.ts'
+import * as code from './operations.ts'
 
 export * from './public-api.ts'
+
+const platform: Platform = {
+  operationsOf: (session, settings) => ({
+    admin: new code.Admin(session, settings),
+    operations: (_, call) => call(code),
+  }),
+}
 
 /**
  * Connects to a cluster through any of its nodes. `target` is one address, a list of addresses, or the options. The
@@ -22,7 +31,19 @@ export function connect(target?: Connectable, options?: PartialConnectOptions): 
   const socketsWith = (tls?: ClientTlsOptions): OpenSocket => {
     return (url, handlers) => openWebSocket(url, handlers, tls)
   }
-  return connectByUrl(socketsWith, target, options, serversByDefault())
+  return connectByUrl(socketsWith, target, options, serversByDefault(), platform)
+}
+
+/**
+ * The same as `connect`, over a custom transport, for example to a node in this process or in a test. `openSocket`
+ * interprets the addresses in `servers`. `clock` replaces the system's time and randomness.
+ */
+export function connectWith(
+  openSocket: OpenSocket,
+  options: string | readonly string[] | ConnectOptions,
+  clock: Clock = systemClock,
+): Promise<Client> {
+  return connectBySocket(openSocket, options, clock, platform)
 }
 
 function serversByDefault(): readonly string[] {

@@ -4,8 +4,31 @@ import path from 'node:path'
 import { bundle } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
-/** A page's content security policy may forbid `eval`, and the normal build of msgpackr calls `new Function`. */
-const forBrowsers = { platform: 'browser', target: 'es2022', alias: { msgpackr: 'msgpackr/index-no-eval' } }
+
+/**
+ * The SDK only encodes with msgpackr (wire/values/msgpack.ts). But its encoder extends its decoder, so no bundler can drop
+ * the decoder, which takes 6 kB and calls `new Function`. A page's content security policy may forbid that. The encoder
+ * needs the other exports only for options that the SDK does not set. If it imports a further one, the build fails.
+ */
+const withoutDecoder = {
+  name: "leave out msgpackr's decoder",
+  setup({ onLoad }) {
+    onLoad({ filter: /[\\/]msgpackr[\\/]unpack\.js$/ }, () => ({
+      contents: `
+        export class Unpackr { constructor(options) { Object.assign(this, options) } }
+        export class C1Type {}
+        export const FLOAT32_OPTIONS = {}
+        export let mult10, typedArrays, addExtension`,
+    }))
+  },
+}
+
+const forBrowsers = {
+  platform: 'browser',
+  target: 'es2022',
+  alias: { msgpackr: 'msgpackr/pack' },
+  plugins: [withoutDecoder],
+}
 
 /**
  * Writes the SDK as one file, for pages without a bundler, and as single modules, of which a bundler takes only those that
@@ -20,7 +43,12 @@ export async function bundleSdk(dist) {
   if (/\bnew Function\b|\beval\(/.test(readFileSync(outfile, 'utf8')))
     throw new Error('the browser bundle compiles code from strings')
   const entryPoints = inputs.filter((input) => input.endsWith('.ts'))
-  await bundle({ ...forBrowsers, entryPoints, outdir: path.join(dist, 'browser'), plugins: [keepModules] })
+  await bundle({
+    ...forBrowsers,
+    entryPoints,
+    outdir: path.join(dist, 'browser'),
+    plugins: [withoutDecoder, keepModules],
+  })
 }
 
 const keepModules = {

@@ -27,6 +27,7 @@ import { packedTarball } from '../test/proof/packed.ts'
 import { freePorts, realDiskFolder } from '../test/support/place.ts'
 import { checkAnchors, checkLinks } from '../test/tidy/documents.ts'
 import { toolChecks } from './check-js-tools.js'
+import { CONTRACTS_BYTES_MAX, PAGE_BYTES_MAX, pageSizes } from './page-size.ts'
 import { checkReadmeProgram } from './readme.js'
 import { expect, root, run, runChecks, runCleanly, succeed } from './run.js'
 
@@ -71,10 +72,11 @@ try {
     ['the command: meshmq chaos, with a workload, embedded nodes and an application', chaos],
     ['npm install from the git URL builds the package', installFromGit],
     ['a browser bundle: no Node in it, no eval, the same exports', browser],
-    ['a browser bundle: only the modules that the page imports', smallPage],
+    ['a browser bundle: a page loads only what it uses', () => smallPage('meshmq', project)],
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw', () => succeed(tool('attw'), [tarball, '--no-emoji'], { timeoutMs: 600_000 })],
     ['meshmq-client: its README has no dead links', () => checkPages(installedClient)],
+    ['meshmq-client: a page loads only what it uses', () => smallPage('meshmq-client', service)],
     ["meshmq-client: the README's program", runWithClient],
     ['meshmq-client: TypeScript, strict, without Node types', checkClientTypes],
     ['meshmq-client: its types mix with those of meshmq', checkMixedTypes],
@@ -241,10 +243,10 @@ function bundlePage(options) {
   return build({ absWorkingDir: project, logLevel: 'silent', ...forPages, ...options })
 }
 
-async function smallPage() {
-  const stdin = { contents: "import { topic } from 'meshmq'; console.log(topic('orders'))", resolveDir: project }
-  const [{ text }] = (await bundlePage({ stdin, minify: true })).outputFiles
-  expect(text.length < 20_000, `a page that imports only topic has ${text.length} characters`)
+async function smallPage(name, folder) {
+  const { page, contracts } = await pageSizes(name, folder)
+  expect(page.bytes <= PAGE_BYTES_MAX, `a page loads ${page.bytes} bytes at first`)
+  expect(contracts.bytes <= CONTRACTS_BYTES_MAX, `a file of contracts takes ${contracts.bytes} bytes`)
 }
 
 /**
