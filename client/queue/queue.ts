@@ -40,10 +40,11 @@ import type { BatchHandler, FlowHandler, Handler, MessageIterator, Subscription 
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
 import { isDedupId, type Job, JobQueries, type JobSchemas, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
+import { move, purgeDeadLetters, redrive, resumeFlow } from './operations.ts'
 import { type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
-import { type PurgeDeadLettersOptions, purgeDeadLetters } from './purge-dead-letters.ts'
-import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
-import { type ResumedFlow, resumeFlow } from './resume-flow.ts'
+import type { PurgeDeadLettersOptions } from './purge-dead-letters.ts'
+import type { MoveOptions, RedriveOptions } from './redrive.ts'
+import type { ResumedFlow } from './resume-flow.ts'
 import { checkSetting, untilSettingsApply } from './setting-checks.ts'
 import {
   type MessageSelector,
