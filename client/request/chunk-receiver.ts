@@ -38,11 +38,14 @@ export interface StreamedRequest {
   end(how: keyof typeof Ending, error?: MeshError): void
 }
 
+const encoder = new TextEncoder()
 const done: IteratorResult<Message> = { done: true, value: undefined }
 
 export class ChunkReceiver implements AsyncIterableIterator<Message> {
   /** Set when the request is made, which may be after a validation of its body. */
   request: StreamedRequest | undefined
+  /** Opaque. Feedback repeats it, so that another node can go on with the stream if this one dies. */
+  ticket: Uint8Array | undefined
   readonly #topic: string
   readonly #signal: AbortSignal | undefined
   /** Makes the request. It is called at the first `next`, so a stream that nobody reads costs nothing. */
@@ -76,7 +79,8 @@ export class ChunkReceiver implements AsyncIterableIterator<Message> {
     return [0, this.#consumed, this.#received, this.#round, windowBytes]
   }
 
-  arrived(bytes: Uint8Array, wallMs: number): void {
+  arrived(bytes: Uint8Array, wallMs: number, ticket?: string): void {
+    if (typeof ticket === 'string') this.ticket = encoder.encode(ticket)
     const request = this.request!
     const part = readPart(bytes)
     const isOverfull =
