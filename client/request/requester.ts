@@ -305,7 +305,7 @@ export class Requester {
         const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
         this.#reject(number, meshErrorOf(error, `${describe(waiting)}: ${text ?? error}`, { cause }))
       } else if (waiting.stream === undefined) this.#resolve(number, waiting, bytes, wallMs)
-      else if (code === true) waiting.stream.arrived(bytes, wallMs)
+      else if (code === true) waiting.stream.arrived(bytes, wallMs, text)
     }
   }
 
@@ -368,11 +368,12 @@ export class Requester {
   }
 
   #sendFeedback(number: number, feedback: Feedback): void {
-    if (!this.#waiting.get(number)?.isSent) return
+    const waiting = this.#waiting.get(number)
+    if (!waiting?.isSent) return
     const isCredit = feedback[0] === 0
     // Credit would pile up during an outage. It is repeated anyway.
     if (isCredit && this.#unsentFeedback.length > 2 * this.#waiting.size + UNSENT_OVER_MAX) return
-    this.#unsentFeedback.push([number, '', 0, nothing, ...feedback])
+    this.#unsentFeedback.push([number, '', 0, waiting.stream?.ticket ?? nothing, ...feedback])
     this.#context.scheduleFlush(isCredit)
   }
 

@@ -45,8 +45,8 @@ export type Credit = readonly [
 
 /** What a requester tells the responder of a pending request. */
 export type Feedback = readonly [ending: Ending] | Credit
-/** Feedback from a client to its node, among the rows of a `request` frame. */
-export type FeedbackItem = readonly [request: number, topic: '', timeoutMs: 0, message: Uint8Array, ...Feedback]
+/** Feedback from a client to its node, among the rows of a `request` frame. It repeats a stream's latest ticket. */
+export type FeedbackItem = readonly [request: number, topic: '', timeoutMs: 0, ticket: Uint8Array, ...Feedback]
 /** Feedback as the node sends it to a responder. */
 export type RelayedFeedbackItem = readonly [token: string, ...Feedback]
 
@@ -130,7 +130,7 @@ export type ReplyItem =
 
 /** The answer to a request, as the requester gets it: a message, a part of a stream, or an error code with its text. */
 export type RepliedItem =
-  | readonly [request: number, message: Uint8Array, isPart?: true, error?: undefined, thrown?: undefined]
+  | readonly [request: number, message: Uint8Array, isPart?: true, ticket?: string, thrown?: undefined]
   | readonly [
       request: number,
       message: null,
