@@ -81,8 +81,14 @@ export class RawClient {
   }
 
   /** Sends an encoded request, and resolves with the encoded reply. Rejects as `request` does. */
-  async request(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal): Promise<Uint8Array> {
-    const request = prepare(topic, message, timeoutMs, signal)
+  async request(
+    topic: string,
+    message: Uint8Array,
+    timeoutMs: number,
+    signal: AbortSignal,
+    caller?: string,
+  ): Promise<Uint8Array> {
+    const request = prepare(topic, message, timeoutMs, signal, caller)
     return bytesOf(await this.#session.requests.send(request, request.timeoutMs))
   }
 
@@ -92,8 +98,9 @@ export class RawClient {
     message: Uint8Array,
     timeoutMs: number,
     signal: AbortSignal,
+    caller?: string,
   ): AsyncGenerator<Uint8Array, void> {
-    const request = prepare(topic, message, timeoutMs, signal)
+    const request = prepare(topic, message, timeoutMs, signal, caller)
     const send = () => this.#session.requests.send(request, request.timeoutMs, 0, stream)
     const stream: ChunkReceiver = new ChunkReceiver(topic, signal, send)
     for await (const chunk of stream) yield bytesOf(chunk)
@@ -224,11 +231,17 @@ export class RawClient {
   }
 }
 
-function prepare(topic: string, message: Uint8Array, givenMs: number, signal: AbortSignal): PreparedRequest {
+function prepare(
+  topic: string,
+  message: Uint8Array,
+  givenMs: number,
+  signal: AbortSignal,
+  caller?: string,
+): PreparedRequest {
   checkTopic(topic)
   checkSize(message, limits.smallMessageBytesMax)
   const timeoutMs = Math.min(givenMs, limits.delayMsMax)
-  return { topic, message, timeoutMs, signal, parent: undefined, validation: undefined, isRaw: true }
+  return { topic, message, timeoutMs, signal, parent: undefined, validation: undefined, isRaw: true, caller }
 }
 
 function bytesOf(reply: Message): Uint8Array {

@@ -99,6 +99,8 @@ export interface PreparedRequest {
   readonly validation: Promise<ValidationResult> | undefined
   /** Set by an adapter, which passes the reply on without decoding it. */
   readonly isRaw?: true
+  /** The `Caller` as JSON, if several logins share the node's own client. */
+  readonly caller?: string | undefined
 }
 
 interface Waiting {
@@ -214,7 +216,8 @@ export class Requester {
     const replied = this.#wait(number, request, timeoutMs)
     const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request.timeoutMs)
     const row = [number, topic, timeoutMs, message] as const
-    this.#pushUnsent(windowBytes + listener === 0 ? row : [...row, windowBytes, listener])
+    if (request.caller) this.#pushUnsent([...row, windowBytes, listener, request.caller])
+    else this.#pushUnsent(windowBytes + listener === 0 ? row : [...row, windowBytes, listener])
     if (this.#unsentRequests.length === this.#earlyCount) this.#sendEarly()
     return replied
   }
@@ -427,6 +430,6 @@ function parentEnded({ cancelledBy }: ParentRequest, outcome: 'unknown' | 'not-a
   return new MeshError(code, text, { outcome, cause: cancelledBy })
 }
 
-function requestBytes([, topic, , message]: RequestItem | FeedbackItem): number {
-  return rowBytes(message, topic)
+function requestBytes(row: RequestItem | FeedbackItem): number {
+  return rowBytes(row[3], row[1], typeof row[6] === 'string' ? row[6] : '')
 }

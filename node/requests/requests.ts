@@ -208,7 +208,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         continue
       }
       const waiting = new Waiting(topic, message, nowMs + Math.min(timeoutMs, REQUEST_MS_MAX))
-      waiting.caller = session.caller
+      waiting.caller = session.callerOf(item)
       if (item.length > 4) {
         const [, , , , windowBytes = 0, listener = 0] = item
         Object.assign(waiting, { windowBytes, listener, isAddressed: listener > 0, heardMs: nowMs })
