@@ -6,6 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { socketIdentity } from '../../auth/identity.ts'
 import { every, systemClock } from '../../base/clock.ts'
+import { MemoryBudget } from '../../base/memory-budget.ts'
 import { packageVersion } from '../../base/version.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { isRenewable } from '../shared/login.ts'
@@ -22,6 +23,7 @@ import { PendingWrites } from './methods/pending-writes.ts'
 import { StreamBuffers } from './methods/stream-buffers.ts'
 import { startMethod } from './negotiation.ts'
 import { awaitHeader } from './protocol-header.ts'
+import { NODE_REQUEST_BYTES_MAX } from './request-memory.ts'
 import { serverProperties } from './server-properties.ts'
 import { openVirtualHost } from './virtual-host.ts'
 
@@ -40,6 +42,7 @@ class AmqpHandler implements ProtocolHandler {
   readonly #connections = new Set<AmqpConnection>()
   readonly #serverProperties: Table
   readonly #openChannel: OpenChannel
+  readonly #waitingRequests = new MemoryBudget(NODE_REQUEST_BYTES_MAX)
   /** Polling runs only while there are connections. */
   #stopPolling = () => {}
 
@@ -100,6 +103,7 @@ class AmqpHandler implements ProtocolHandler {
       bodyBytesMax: limits.messageBytesMax,
       largeBodies,
       requestBudget,
+      waitingRequests: this.#waitingRequests,
       sendBudget,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,

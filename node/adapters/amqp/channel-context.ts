@@ -6,6 +6,7 @@ import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
+import type { RequestMemory } from './request-memory.ts'
 
 /** The number of queue deletions that the channels of one connection await. */
 export interface PendingDeletions {
@@ -22,8 +23,9 @@ export interface ChannelContext {
   readonly host: Namespace
   /** The client expects `basic.cancel` when a consumer's queue is deleted. */
   readonly supportsCancelNotify: boolean
-  /** The memory budget for uncommitted messages, shared by the transactions of all channels of the connection. */
+  /** The memory budget for uncommitted messages and the results of unsettled jobs, shared by all channels. */
   readonly uncommitted: MemoryBudget
+  readonly requestMemory: RequestMemory
   readonly deletions: PendingDeletions
   /** Whether the connection can still send data to the client. */
   readonly isConnected: boolean
@@ -47,6 +49,8 @@ export interface ChannelContext {
  * arrival.
  */
 export interface ReceivingChannel {
+  /** Whether this publish is a request, a worker's reply or a report on a job. No alarm holds those back. */
+  isUnstored?(publish: Methods['basic.publish']): boolean
   /**
    * Whether this publish is allowed during a memory alarm, because a worker may need it to keep consuming. That is true
    * if it is part of a consumer's transaction. It is also true if it reaches only temporary queues, as replies and

@@ -15,7 +15,7 @@ import type { FrameStream } from './frame-stream.ts'
 export interface ChannelFramesContext
   extends Pick<
     ChannelContext,
-    'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted' | 'deletions'
+    'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted' | 'requestMemory' | 'deletions'
   > {
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
   /** Whether the client is connected and the node has not sent `connection.close`. */
@@ -67,12 +67,14 @@ export class ChannelFrames {
   }
 
   /**
-   * Whether this `basic.publish` is allowed during a memory alarm. Also true for a malformed method, so that its error
-   * gets reported.
+   * Whether this `basic.publish` is allowed during an alarm. `storesNothing` says that the cluster takes no messages at
+   * all. Also true for a malformed method, so that its error gets reported.
    */
-  isPartOfDraining(payload: Uint8Array): boolean {
+  mayPublish(payload: Uint8Array, storesNothing: boolean): boolean {
     try {
-      return this.#channel?.isPartOfDraining?.(readMethod(payload) as Methods['basic.publish']) === true
+      const publish = readMethod(payload) as Methods['basic.publish']
+      if (this.#channel?.isUnstored?.(publish) === true) return true
+      return !storesNothing && this.#channel?.isPartOfDraining?.(publish) === true
     } catch {
       return true
     }
@@ -209,6 +211,7 @@ export class ChannelFrames {
       host,
       supportsCancelNotify,
       uncommitted,
+      requestMemory: this.#context.requestMemory,
       deletions,
       get isConnected() {
         return isConnected()

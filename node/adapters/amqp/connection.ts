@@ -33,6 +33,7 @@ import { FrameStream } from './frame-stream.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { LargeBodies } from './large-bodies.ts'
 import { type Agreement, FRAME_MAX, Negotiation } from './negotiation.ts'
+import { RequestMemory } from './request-memory.ts'
 import { hostRemoved } from './virtual-host.ts'
 
 /** Reading pauses while more bytes of messages than this await a result from the cluster. */
@@ -41,7 +42,7 @@ const PENDING_BYTES_MAX = 16 * 1024 * 1024
 const PENDING_METHOD_BYTES = 1024
 /** The most bytes of partly received messages over all channels of a connection. More closes the connection. */
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
-/** The most bytes of messages in the open transactions of all channels of a connection. */
+/** The most bytes of a connection's messages in open transactions, and of the results of its unsettled jobs. */
 const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
 /** How long the client has to reply to `connection.close`, or to close its socket after `close-ok`, milliseconds. */
 const CLOSE_MS = 2_000
@@ -64,6 +65,8 @@ export interface ConnectionOptions {
   readonly bodyBytesMax: number
   readonly largeBodies: MemoryBudget
   readonly requestBudget: RequestBudget
+  /** The node's budget for requests, replies and chunks that wait (request-memory.ts). */
+  readonly waitingRequests: MemoryBudget
   readonly sendBudget: SendBudget
   /** How long a client may take for the negotiation, milliseconds. */
   readonly handshakeTimeoutMs: number
@@ -90,6 +93,7 @@ export class AmqpConnection {
   readonly #channels = new Map<number, ChannelFrames>()
   readonly #largeBodies: LargeBodies
   readonly #share: BudgetShare
+  readonly #requestMemory: RequestMemory
   readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
   readonly #deletions: PendingDeletions = { count: 0 }
   #agreement: Agreement | undefined
@@ -140,6 +144,7 @@ export class AmqpConnection {
       },
       closed: () => closed(),
     })
+    this.#requestMemory = new RequestMemory(options.waitingRequests, clock, this.#stream)
     this.#negotiation = this.#negotiate()
     this.#cancelTimer = clock.setTimer(options.handshakeTimeoutMs, () => this.#stream.terminate())
     this.#negotiation.start()
@@ -316,7 +321,7 @@ export class AmqpConnection {
   #mustWait(type: number, channel: number, payload: Uint8Array): boolean {
     const [isDiskFull, level] = [this.#options.isDiskFull(), this.#options.memoryLevel()]
     if ((!isDiskFull && level === 'none') || !isPublish(type, payload)) return false
-    return isDiskFull || level === 'critical' || this.#channels.get(channel)?.isPartOfDraining(payload) !== true
+    return this.#channels.get(channel)?.mayPublish(payload, isDiskFull || level === 'critical') !== true
   }
 
   /** Pauses reading at a publish until the cluster accepts messages again. */
@@ -395,6 +400,7 @@ export class AmqpConnection {
       host,
       supportsCancelNotify,
       uncommitted: this.#uncommitted,
+      requestMemory: this.#requestMemory,
       deletions: this.#deletions,
       stream,
       isConnected: () => stream.isConnected && !this.#isClosing,

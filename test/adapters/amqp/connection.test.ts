@@ -98,6 +98,7 @@ beforeAll(async () => {
           bodyBytesMax: 16 * MIB,
           largeBodies,
           requestBudget: new RequestBudget(32 * MIB),
+          waitingRequests: new MemoryBudget(1 << 28),
           sendBudget: new SendBudget(clock),
           handshakeTimeoutMs,
           principalOf: () => '',
