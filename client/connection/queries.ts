@@ -1,6 +1,8 @@
 /**
  * Tracks the client's pending queries. Each gets one answer, or fails at its deadline. Queries change nothing in the
  * cluster, so those without an answer are sent again on each new attachment.
+ *
+ * A query of a burst waits in the backlog. It is either sent while it has time left for its answer, or refused.
  */
 
 import { Deque } from '../../wire/collections/deque.ts'
@@ -30,8 +32,14 @@ const OPEN_QUERIES_MAX = 512
 /** The node's speed is known once it has answered `OPEN_QUERIES_MAX` queries this many times, over this share of the timeout. */
 const ROUNDS_MIN = 2
 const MEASURED_SHARE_MIN = 1 / 4
+/** The speed is the median of this many recent rounds. It follows a node that slows down, and ignores a single stall. */
+const ROUNDS_MAX = 7
+/** A query may wait in the backlog for this share of its timeout. The rest is the node's time to answer. */
+const BACKLOG_SHARE_MAX = 3 / 4
 /** Of the queries that fail together, this many get an error with their own caller's stack. */
 const OWN_ERRORS_MAX = 100
+/** The application's handlers of more refusals at once would keep the client from reading the answers in time. */
+const REFUSALS_PER_FLUSH_MAX = 4_096
 
 export interface QueryOptions {
   readonly timeoutMsMax?: number | undefined
@@ -51,6 +59,8 @@ export interface QueriesContext {
 interface Waiting {
   readonly query: Query
   readonly deadlineMs: number
+  /** The last moment at which the query may be sent from the backlog. */
+  readonly sendByMs: number
   isSent: boolean
   isInBacklog: boolean
   /** Stops watching the signal. */
@@ -69,7 +79,9 @@ export class Queries {
   /** How many of them have not failed meanwhile. */
   #backlogCount = 0
   /** The progress of the backlog, in rounds of `OPEN_QUERIES_MAX` queries. */
-  #progress = { sent: 0, startMs: 0, roundStartMs: 0, fastestRoundMs: Number.POSITIVE_INFINITY }
+  #progress = { sent: 0, startMs: 0, roundStartMs: 0, roundsMs: [] as number[] }
+  /** The queries that cannot be sent in time, and are yet to be rejected. */
+  readonly #refused = new Set<Waiting>()
   /** The ids of the queries that count toward `OPEN_QUERIES_MAX`. */
   readonly #open = new Set<number>()
   /** True while the client is leaving a stopping node. New queries then wait for the next attachment. */
@@ -97,11 +109,14 @@ export class Queries {
     const id = ++this.#lastId
     const query: Query = { id, what, ...fields }
     this.#unsent.push(query)
-    const deadlineMs = this.#context.scheduleCall() + Math.min(this.#timeoutMs + extraMs, timeoutMsMax)
+    this.#context.scheduleCall()
+    // The time at which the flush was scheduled may be seconds old in a burst.
+    const [nowMs, timeoutMs] = [this.#context.clock.now(), Math.min(this.#timeoutMs + extraMs, timeoutMsMax)]
+    const [deadlineMs, sendByMs] = [nowMs + timeoutMs, nowMs + timeoutMs * BACKLOG_SHARE_MAX]
     this.#deadlines.add(deadlineMs)
     const unwatch = signal && onAbort(signal, () => this.#reject(id, aborted(signal, 'not-applied')))
     return new Promise((resolve) => {
-      this.#waiting.set(id, { query, deadlineMs, isSent: false, isInBacklog: false, unwatch, resolve })
+      this.#waiting.set(id, { query, deadlineMs, sendByMs, isSent: false, isInBacklog: false, unwatch, resolve })
     })
   }
 
@@ -109,14 +124,22 @@ export class Queries {
   flush(send: (frame: Uint8Array) => void, pacer?: Pacer): void {
     if (this.#isHeld) return
     if (this.#backlog.size > 0) this.#sendBacklog(send, pacer)
-    if (this.#unsent.length === 0) return
+    if (this.#unsent.length > 0) this.#sendNew(send, pacer)
+    if (this.#refused.size > 0) this.#rejectRefused()
+  }
+
+  #sendNew(send: (frame: Uint8Array) => void, pacer: Pacer | undefined): void {
     const queries = this.#unsent
     this.#unsent = []
+    // The first queries of a burst have waited while the application made the others. A paced one waits for its quota.
+    const isBurst = queries.length > OPEN_QUERIES_MAX && pacer === undefined
+    const nowMs = this.#context.clock.now()
     for (const query of queries) {
       const waiting = this.#waiting.get(query.id)
       if (waiting === undefined) continue
-      if (!isLongPoll(query) && query.what !== 'renewLogin' && (this.#backlog.size > 0 || this.#isFull)) {
-        // At its deadline, the query then fails with a timeout, and not with a connection error.
+      const takesTurn = !isLongPoll(query) && query.what !== 'renewLogin'
+      if (takesTurn && isBurst && waiting.sendByMs < nowMs) this.#refused.add(waiting)
+      else if (takesTurn && (this.#backlog.size > 0 || this.#isFull)) {
         waiting.isSent = true
         waiting.isInBacklog = true
         this.#backlog.push(waiting)
@@ -139,13 +162,14 @@ export class Queries {
   }
 
   #sendBacklog(send: (frame: Uint8Array) => void, pacer: Pacer | undefined): void {
-    const backlog = this.#backlog
+    const [backlog, nowMs] = [this.#backlog, this.#context.clock.now()]
     for (let waiting = backlog.first; waiting !== undefined && !this.#isFull; waiting = backlog.first) {
+      if (waiting.sendByMs < nowMs) this.#refuse(waiting)
       if (waiting.isInBacklog && pacer?.admits(1, 0) === false) return
       backlog.shift()
       if (!this.#leaveBacklog(waiting)) continue
       this.#send(waiting, send)
-      if (this.#progress.sent++ % OPEN_QUERIES_MAX === 0) this.#beginRound()
+      if (this.#progress.sent++ % OPEN_QUERIES_MAX === 0) this.#beginRound(nowMs)
     }
     if (backlog.size === 0) this.#progress.sent = 0
   }
@@ -158,19 +182,33 @@ export class Queries {
     return true
   }
 
-  /** Refuses the queries whose answer would come after their deadline, even at the speed of the fastest round so far. */
-  #beginRound(): void {
-    const [backlog, progress, nowMs] = [this.#backlog, this.#progress, this.#context.clock.now()]
-    const rounds = Math.floor(progress.sent / OPEN_QUERIES_MAX)
-    const roundMs =
-      rounds === 0 ? Number.POSITIVE_INFINITY : Math.min(progress.fastestRoundMs, nowMs - progress.roundStartMs)
-    Object.assign(progress, { roundStartMs: nowMs, fastestRoundMs: roundMs })
-    if (rounds === 0) progress.startMs = nowMs
-    if (rounds < ROUNDS_MIN || nowMs - progress.startMs < this.#timeoutMs * MEASURED_SHARE_MIN) return
-    const lastAnswerMs = () => nowMs + roundMs * (1 + Math.floor(this.#backlogCount / OPEN_QUERIES_MAX))
-    const refuse = this.#rejecter(overloaded)
-    while (backlog.size > 0 && (!backlog.last!.isInBacklog || backlog.last!.deadlineMs < lastAnswerMs()))
-      refuse(backlog.pop()!)
+  /** Refuses the queries that cannot be sent in time at the node's present speed. */
+  #beginRound(nowMs: number): void {
+    const [backlog, progress] = [this.#backlog, this.#progress]
+    if (progress.sent === 1) Object.assign(progress, { startMs: nowMs, roundsMs: [] })
+    // Rejections slow a round down, and say nothing about the node.
+    else if (this.#refused.size === 0)
+      progress.roundsMs = [...progress.roundsMs, nowMs - progress.roundStartMs].slice(-ROUNDS_MAX)
+    progress.roundStartMs = nowMs
+    const { roundsMs, startMs } = progress
+    if (roundsMs.length < ROUNDS_MIN || nowMs - startMs < this.#timeoutMs * MEASURED_SHARE_MIN) return
+    const roundMs = roundsMs.toSorted((a, b) => a - b)[Math.floor((roundsMs.length - 1) / 2)]!
+    const lastSendMs = () => nowMs + roundMs * Math.floor(this.#backlogCount / OPEN_QUERIES_MAX)
+    while (backlog.size > 0 && (!backlog.last!.isInBacklog || backlog.last!.sendByMs < lastSendMs()))
+      this.#refuse(backlog.pop()!)
+  }
+
+  #refuse(waiting: Waiting): void {
+    if (this.#leaveBacklog(waiting)) this.#refused.add(waiting)
+  }
+
+  #rejectRefused(): void {
+    const reject = this.#rejecter(overloaded)
+    let left = REFUSALS_PER_FLUSH_MAX
+    for (const waiting of this.#refused) {
+      if (left-- === 0) return void this.#context.scheduleFlush()
+      reject(waiting)
+    }
   }
 
   #encode(query: Query): Uint8Array | undefined {
@@ -189,6 +227,7 @@ export class Queries {
   attached(): void {
     this.#isHeld = false
     this.#open.clear()
+    this.#refused.clear()
     while (this.#backlog.size > 0) this.#leaveBacklog(this.#backlog.shift()!)
     this.#progress.sent = 0
     this.#unsent = Array.from(this.#waiting.values(), ({ query }) => query)
@@ -226,7 +265,7 @@ export class Queries {
       const { query, isSent } = waiting
       if (!this.#waiting.has(query.id)) return
       if (++count <= OWN_ERRORS_MAX) return this.#reject(query.id, errorOf(waiting))
-      const key = `${isSent} ${subjectOf(query)}`
+      const key = `${isSent} ${this.#isQueued(waiting)} ${subjectOf(query)}`
       if (!shared.has(key)) shared.set(key, Promise.reject(errorOf(waiting)))
       this.#take(query.id)!.resolve(shared.get(key) as never)
     }
@@ -238,6 +277,7 @@ export class Queries {
     this.#waiting.delete(id)
     waiting.unwatch?.()
     this.#leaveBacklog(waiting)
+    if (this.#refused.size > 0) this.#refused.delete(waiting)
     if (this.#open.delete(id) && this.#backlog.size > 0) this.#context.scheduleFlush()
     return waiting
   }
@@ -252,7 +292,14 @@ export class Queries {
     return earliestMs
   }
 
-  #timedOut({ query, isSent }: Waiting): MeshError {
+  /** Whether other queries have kept this one from being sent. */
+  #isQueued(waiting: Waiting): boolean {
+    return waiting.isInBacklog || this.#refused.has(waiting)
+  }
+
+  #timedOut(waiting: Waiting): MeshError {
+    if (this.#isQueued(waiting)) return overloaded(waiting)
+    const { query, isSent } = waiting
     const subject = subjectOf(query)
     if (isSent) return new MeshError('Timeout', `${subject}: no answer in time`, { outcome: 'not-applied' })
     const { code, message } = this.#context.problem(true)
