@@ -1,4 +1,5 @@
 /** The token bucket of the quotas on rates. Nodes enforce the quotas with it, and the SDK paces itself with it. */
+import { counted } from './counted.ts'
 
 /** The quotas on rates. One that is absent does not apply. */
 export interface Rates {
@@ -88,6 +89,9 @@ export function ratesOf({ messagesPerSecond, bytesPerSecond }: Rates): Rates | u
 }
 
 export function describeRates({ messagesPerSecond, bytesPerSecond }: Rates): string {
-  const parts = [messagesPerSecond && `${messagesPerSecond} messages`, bytesPerSecond && `${bytesPerSecond} bytes`]
+  const parts = [
+    messagesPerSecond && counted(messagesPerSecond, 'message'),
+    bytesPerSecond && counted(bytesPerSecond, 'byte'),
+  ]
   return `${parts.filter(Boolean).join(' and ')} per second`
 }

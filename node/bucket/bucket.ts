@@ -2,7 +2,9 @@
  * A node's work with the bucket (docs/internals/STORAGE.md): creates the parts, runs them once a second, and reports on
  * them. Without a bucket it does nothing. No error of the bucket is fatal, and no confirm waits for it.
  */
+
 import { setMaxListeners } from 'node:events'
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import {
   type BucketMember,
@@ -201,9 +203,10 @@ export class NodeBucket {
     const { problem, damaged } = this.#report()
     return [
       problem !== undefined && 'work with the bucket fails on this node: see meshmq bucket status',
-      damaged > 0 && `${damaged} objects in the bucket are missing or damaged: see meshmq bucket check`,
+      damaged > 0 &&
+        `${counted(damaged, 'object in the bucket is', 'objects in the bucket are')} missing or damaged: see meshmq bucket check`,
       borrowed > 0 &&
-        `${borrowed} objects are still to be copied from the folder of the cluster that was backed up or copied`,
+        `${counted(borrowed, 'object is', 'objects are')} still to be copied from the folder of the cluster that was backed up or copied`,
       this.#uploader.isAtLimit && `the bucket has the limit of ${OBJECTS_MAX} objects, so further segments stay local`,
     ].filter((each) => each !== false)
   }

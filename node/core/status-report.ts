@@ -3,6 +3,7 @@
  */
 
 import { isSameMember, type Member, majorityOf, memberIds, type PeerStatus, type RaftStatus } from '../../raft/index.ts'
+import { counted } from '../../wire/counted.ts'
 import { LINKS_MAX, LINKS_STORE } from '../../wire/model/links/link.ts'
 import { isMarker } from '../../wire/model/links/marker.ts'
 import { SCHEDULES_WARNING } from '../../wire/model/management/problems.ts'
@@ -187,19 +188,26 @@ export class StatusReporter implements AdminSource, StatusReport {
     }
     if (missingBodiesLong > 0) {
       warnings.push(
-        `the bodies of messages in ${missingBodiesLong} log entries are missing, and are not restored from a peer yet`,
+        `the bodies of messages in ${counted(missingBodiesLong, 'log entry', 'log entries')} are missing, and are not restored from a peer yet`,
       )
     }
     const { missing } = this.#options.segments.pages.counts
-    if (missing > 0) warnings.push(`${missing} stream segments are incomplete, and not yet repaired from a peer`)
+    if (missing > 0)
+      warnings.push(
+        `${counted(missing, 'stream segment is', 'stream segments are')} incomplete, and not yet repaired from a peer`,
+      )
     if (this.#options.segments.pages.isOutOfSpace) {
       warnings.push('segments of streams wait for disk space: delete a stream, shorten a retention, or grow the volume')
     }
     warnings.push(...this.#options.bucket.warnings())
     const stalled = this.#options.stalledGroups.count
-    if (stalled > 0) warnings.push(`${stalled} groups wait for messages that this leader cannot read from the bucket`)
+    if (stalled > 0)
+      warnings.push(
+        `${counted(stalled, 'group waits', 'groups wait')} for messages that this leader cannot read from the bucket`,
+      )
     const { uncleanable } = this.#options.cleaner.counts
-    if (uncleanable > 0) warnings.push(`${uncleanable} partitions of compacted topics cannot be cleaned: see the log`)
+    if (uncleanable > 0)
+      warnings.push(`${counted(uncleanable, 'partition')} of compacted topics cannot be cleaned: see the log`)
     if (this.#options.segments.hasWrongSizes) {
       warnings.push(
         'checkpoints are held back and the log grows: messages of a stream have another size than was counted',
@@ -235,7 +243,9 @@ export class StatusReporter implements AdminSource, StatusReport {
     const voters = replica.membership!.voters.length
     // A single node is no cluster that has lost its redundancy.
     if (memberIds(replica.membership).length > 1 && this.#spareVoters() < 1) {
-      warnings.push(`no further voter may fail: the cluster needs ${majorityOf(voters)} of its ${voters} voters`)
+      warnings.push(
+        `no further voter may fail: the cluster needs ${majorityOf(voters)} of its ${counted(voters, 'voter')}`,
+      )
     }
     return warnings
   }

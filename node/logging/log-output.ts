@@ -6,7 +6,9 @@
  * Dropped lines are counted, and the count is logged when the output accepts lines again. standard-logger.ts formats
  * the lines.
  */
+
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
+import { counted } from '../../wire/counted.ts'
 
 /** The most bytes of log lines that are buffered while the reader of the output does not read. */
 const BUFFER_BYTES_MAX = 1024 * 1024
@@ -53,7 +55,7 @@ export class LogOutput {
   #isTorn = false
   #isFailing = false
   #isRetrying = false
-  #describeLoss: DescribeLoss = (lines, why) => `${lines} log lines were lost: ${why}\n`
+  #describeLoss: DescribeLoss = (lines, why) => `${counted(lines, 'log line was', 'log lines were')} lost: ${why}\n`
 
   constructor(options: LogOutputOptions) {
     this.#options = options

@@ -7,6 +7,7 @@
  */
 
 import type { Clock } from '../../raft/index.ts'
+import { counted } from '../../wire/counted.ts'
 import { isError } from '../../wire/error-text.ts'
 import type { LogFields, Logger } from './logger.ts'
 
@@ -37,7 +38,7 @@ export class RepeatedLines {
     for (const [key, line] of this.#lines) {
       line.cancel()
       this.#lines.delete(key)
-      if (line.repeated > 0) line.write({ repeated: `${line.repeated} times more` })
+      if (line.repeated > 0) line.write({ repeated: `${counted(line.repeated, 'time')} more` })
     }
   }
 
@@ -74,7 +75,7 @@ export class RepeatedLines {
         this.#lines.delete(key)
         return
       }
-      line.write({ repeated: `${line.repeated} times in ${line.intervalMs / MINUTE_MS} min` })
+      line.write({ repeated: `${counted(line.repeated, 'time')} in ${line.intervalMs / MINUTE_MS} min` })
       line.repeated = 0
       line.intervalMs = INTERVAL_MS_MAX
       this.#watch(key, line)

@@ -10,6 +10,7 @@
  *
  * A node that the leader cannot reach is not added: such a member would block nothing, but would be useless.
  */
+
 import {
   allMembers,
   type ChangeRejection,
@@ -23,6 +24,7 @@ import {
   type RaftDriver,
   vanishedMembers,
 } from '../../raft/index.ts'
+import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
 import { stoppedError } from '../base/stopped.ts'
@@ -273,7 +275,8 @@ export class MembershipOperations {
   #waited(rejection: ChangeRejection, id: string): string {
     if (rejection === 'changePending') return 'another membership change is in progress'
     const peer = this.#options.driver.status().peers.find((each) => each.id === id && each.role === 'learner')
-    return `'${id}' has not caught up with the log yet: it lacks ${peer?.lagEntries ?? 'all'} entries`
+    const lag = peer === undefined ? 'all entries' : counted(peer.lagEntries, 'entry', 'entries')
+    return `'${id}' has not caught up with the log yet: it lacks ${lag}`
   }
 
   /**

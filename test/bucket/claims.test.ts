@@ -307,7 +307,7 @@ describe('bucket set', () => {
     expect(await set(cluster, 's3://acme_west/prod')).toEqual([keys[2]])
     const { members } = (await cluster.run(cluster.client.admin.bucketStatus()))!
     expect(members.map(({ problem }) => problem)).toEqual([undefined, undefined, undefined])
-    await cluster.until(() => cluster.nodes.every((node) => warningsOf(node).startsWith('1 objects in the bucket')))
+    await cluster.until(() => cluster.nodes.every((node) => warningsOf(node).startsWith('1 object in the bucket')))
     await cluster.run(cluster.client.admin.acceptObjectLoss(keys[2]!))
     expect([await cluster.gapsAt(cluster.leader), usageOf(cluster).folder]).toEqual([[8, 9, 10, 11], folder])
   })

@@ -156,7 +156,7 @@ describe('an object that somebody has deleted', () => {
     await uploaded()
     for (const key of store.segmentKeys) store.objects.delete(key)
     await cluster.pass(FIRST_PASS_MS + 5_000, () => cluster.leader.core!.bucket.warnings().length > 0)
-    expect(warningsOf(cluster.leader)).toContain('1 objects in the bucket are missing')
+    expect(warningsOf(cluster.leader)).toContain('1 object in the bucket is missing')
     await cluster.until(() => warningsOf(cluster.leader) === '')
     expect(store.segmentKeys).toEqual(liveKeys())
   })

@@ -5,7 +5,7 @@ import { FIRST_PASS_MS } from '../../node/bucket/checks/verifier.ts'
 import { Random } from '../support/random.ts'
 import { bucketCluster, DELETE_AFTER_MS, warningsOf } from './simulated.ts'
 
-const ALARM = '1 objects in the bucket are missing or damaged: see meshmq bucket check'
+const ALARM = '1 object in the bucket is missing or damaged: see meshmq bucket check'
 
 /** The first object has five blocks. `flip` damages the second one, or repairs it. */
 async function withLargeObject(nodes: number, localBytes: number) {

@@ -147,10 +147,10 @@ it.each(['running', 'stopped'])('A backup of a %s node with a lost page needs --
   if (state === 'running') await mesh.startNode('n1').then(() => mesh.ready())
   const source = state === 'running' ? [] : ['--data', mesh.dataDir('n1')]
   const refused = await backup(...source)
-  expect([refused.code, refused.stderr]).toEqual([1, expect.stringMatching(/1 pages of streams.*--accept-loss/s)])
+  expect([refused.code, refused.stderr]).toEqual([1, expect.stringMatching(/1 page of streams.*--accept-loss/s)])
   expect(readdirSync(path.dirname(file))).toEqual([])
   const accepted = await backup(...source, '--accept-loss')
-  expect([accepted.code, accepted.stderr]).toEqual([0, expect.stringContaining('lacks the messages in 1 pages')])
+  expect([accepted.code, accepted.stderr]).toEqual([0, expect.stringContaining('lacks the messages in 1 page of')])
   const copy = await restored()
   expect(copy.report).toMatchObject({ missingPages: 1 })
   expect(await readAll(copy.stream)).toEqual(bodies.map((body, offset) => (offset === 1 ? undefined : body)))

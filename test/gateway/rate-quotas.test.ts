@@ -189,7 +189,7 @@ it('names the quota when a publish that has waited for it gets no outcome in the
   const errors = [1, 2, 3].map(() => ann.publish('clicks', 1).catch((error) => error))
   void ann.publish('clicks', 1, { timeoutMs: 60_000 }).catch(() => {})
   await clock.advance(1_500)
-  const message = expect.stringContaining('a quota of 1 messages per second')
+  const message = expect.stringContaining('a quota of 1 message per second')
   expect(await errors[1]).toMatchObject({ code: 'Timeout', outcome: 'unknown', message })
 })
 

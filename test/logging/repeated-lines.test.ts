@@ -89,6 +89,6 @@ it('writes the counts when it ends', () => {
   scene.logger.error('a')
   scene.logger.error('a')
   scene.repeats.end()
-  expect(scene.lines).toEqual(['error a', 'error a 1 times more'])
+  expect(scene.lines).toEqual(['error a', 'error a 1 time more'])
   expect(scene.pass(10 * MINUTE_MS)).toEqual([])
 })

@@ -76,7 +76,7 @@ describe('a group that waits for the bucket', () => {
     })
     await cluster.until(() => bodies.length === 14)
     expect(bodies).toEqual(cluster.confirmed)
-    expect(warningsOf(leader)).not.toContain('groups wait')
+    expect(warningsOf(leader)).not.toContain('for messages that this leader cannot read')
   })
 
   it('raises an alarm until it is deleted, and keeps a leader that has access', async () => {
@@ -84,7 +84,7 @@ describe('a group that waits for the bucket', () => {
       store.fault = ({ key }) => key.includes('.seg') && 'down'
     })
     await cluster.pass(8_000)
-    expect(warningsOf(leader)).toContain('1 groups wait for messages that this leader cannot read')
+    expect(warningsOf(leader)).toContain('1 group waits for messages that this leader cannot read')
     await cluster.run(group.delete())
     await cluster.until(() => warningsOf(leader) === '')
     expect(cluster.leader.id).toBe(leader.id)
@@ -98,6 +98,6 @@ describe('a group that waits for the bucket', () => {
     const before = termOf()
     await cluster.pass(3 * STALL_MS)
     expect(termOf() - before).toBeLessThan(cluster.nodes.length)
-    expect(warningsOf(cluster.leader)).toContain('groups wait')
+    expect(warningsOf(cluster.leader)).toContain('for messages that this leader cannot read')
   })
 })

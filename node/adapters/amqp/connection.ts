@@ -9,6 +9,7 @@
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { SocketDetails } from '../../../wire/model/management/member.ts'
 import type { MemoryLevel } from '../../../wire/model/management/memory.ts'
@@ -388,7 +389,10 @@ export class AmqpConnection {
     }
     if (this.#channels.size >= CRITICAL_CHANNELS_MAX && this.#options.memoryLevel() === 'critical') {
       this.#fail(
-        new AmqpError(506, `the cluster is low on memory, and this connection has ${this.#channels.size} channels`),
+        new AmqpError(
+          506,
+          `the cluster is low on memory, and this connection has ${counted(this.#channels.size, 'channel')}`,
+        ),
       )
       return undefined
     }

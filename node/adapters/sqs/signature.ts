@@ -5,7 +5,9 @@
  *
  * Strings are as Node's HTTP server gives them: one character for each byte on the wire.
  */
+
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
+import { counted } from '../../../wire/counted.ts'
 
 const ALGORITHM = 'AWS4-HMAC-SHA256'
 const TERMINATOR = 'aws4_request'
@@ -172,7 +174,7 @@ function checkTime({ signedAtMs, expiresSeconds }: Signature, nowMs: number): vo
   if (ageMs >= -skewMs && ageMs <= (expiresSeconds === undefined ? skewMs : expiresSeconds * 1000)) return
   const rule =
     expiresSeconds !== undefined && ageMs > 0
-      ? `it has expired after ${expiresSeconds} seconds`
+      ? `it has expired after ${counted(expiresSeconds, 'second')}`
       : `they may differ by ${SKEW_MINUTES_MAX} minutes`
   const times = `the request was signed at ${timestampOf(signedAtMs)}, and the node's time is ${timestampOf(nowMs)}`
   throw new SignatureError('RequestExpired', `${times}: ${rule}`)

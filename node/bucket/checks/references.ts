@@ -1,4 +1,5 @@
 /** Checks bucket objects on behalf of a backup, which either refers to those objects or downloads them. */
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import { isFaulty, type OffloadedSegment } from '../../machine/index.ts'
@@ -71,7 +72,7 @@ export class ObjectReferences {
       if (bucket.isBorrowed(object)) borrowed++
     })
     if (borrowed === 0) return
-    const what = `${borrowed} objects are still to be copied from the folder of the cluster that was backed up or copied`
+    const what = `${counted(borrowed, 'object is', 'objects are')} still to be copied from the folder of the cluster that was backed up or copied`
     throw new MeshError('Precondition', `${what}: try again later, or make a backup without --refer`)
   }
 }

@@ -1,4 +1,5 @@
 /** The part of `meshmq bucket set` that checks an object store and writes the cluster's ownership marker (claim). */
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { type BucketAddress, bucketUrlOf, type ClaimedBucket } from '../../../wire/model/management/bucket.ts'
 import { segmentNameIn } from '../../machine/index.ts'
@@ -30,7 +31,7 @@ export async function claimBucket(
   if (expected.length > 0 && missing.length === expected.length && own.length === 0 && !acceptsMissing) {
     throw new MeshError(
       'Precondition',
-      `${describeStore(options, name)} has none of the cluster's ${expected.length} objects and none of its claims. Correct the ` +
+      `${describeStore(options, name)} has none of the cluster's ${counted(expected.length, 'object')} and none of its claims. Correct the ` +
         "name or the nodes' endpoint. If the objects are permanently lost, use --accept-missing (acceptMissing)",
     )
   }

@@ -25,7 +25,8 @@ export function describeLosses(losses: Losses): string[] {
   }
   return [
     isLogCut && 'the backup ends where the log of its node is damaged, and lacks all later messages and changes',
-    missingPages && `the backup lacks the messages in ${missingPages} pages of streams, which are damaged or missing`,
+    missingPages &&
+      `the backup lacks the messages in ${counted(missingPages, 'page of streams, which is', 'pages of streams, which are')} damaged or missing`,
     lostMessages && `the backup lacks ${counted(lostMessages, 'message')} of streams, which were damaged in the log`,
     missingEntries &&
       `the backup lacks the messages of ${counted(missingEntries, 'log entry', 'log entries')}, which are damaged on the disk of its node`,
@@ -39,7 +40,8 @@ function describeRanges(ranges: readonly MissingMessages[]): string {
     const object = key === undefined ? '' : ` (object ${key}${isAccepted ? ', whose loss was accepted' : ''})`
     return `${offsets} of partition ${partition}${object}`
   })
-  const rest = ranges.length > RANGES_MAX ? `, and ${ranges.length - RANGES_MAX} more ranges, which --json lists` : ''
+  const rest =
+    ranges.length > RANGES_MAX ? `, and ${counted(ranges.length - RANGES_MAX, 'more range')}, which --json lists` : ''
   return shown.join(', ') + rest
 }
 

@@ -153,5 +153,7 @@ async function printCheck(check: BucketCheck, isFull: boolean): Promise<void> {
       `${counted(borrowed, 'object is', 'objects are')} still to be copied, so keep the folder of the original cluster`,
     )
   if (orphans > 0)
-    await printLine(`${orphans} orphans with ${approximateSize(orphanBytes)}, of which ${deletedOrphans} were deleted`)
+    await printLine(
+      `${counted(orphans, 'orphan')} with ${approximateSize(orphanBytes)}, of which ${counted(deletedOrphans, 'was', 'were')} deleted`,
+    )
 }

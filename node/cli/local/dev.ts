@@ -9,6 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
+import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { adapters as builtInAdapters } from '../../adapters/list.ts'
 import type { AdapterList } from '../../adapters/shared/adapter.ts'
@@ -144,7 +145,7 @@ function checkStoredSize(data: string, nodes: number): void {
   }
   if (stored.length === 0 || stored.length === nodes) return
   const advice = `use --nodes ${stored.length} or another --data`
-  throw new MeshError('Precondition', `${data} holds a cluster of ${stored.length} nodes: ${advice}`)
+  throw new MeshError('Precondition', `${data} holds a cluster of ${counted(stored.length, 'node')}: ${advice}`)
 }
 
 /** Resolves when all nodes are ready. Rejects if a node exits first. */

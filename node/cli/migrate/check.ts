@@ -111,7 +111,9 @@ export async function check(
     )
   const lacksFieldTtls = counts.expiringFields > 0 && !(await retrying(() => destination.hasFieldTtls()))
   if (lacksFieldTtls)
-    problems.push(`${counts.expiringFields} fields of hashes have a TTL, which ${destination.product} does not support`)
+    problems.push(
+      `${counted(counts.expiringFields, 'field of a hash has', 'fields of hashes have')} a TTL, which ${destination.product} does not support`,
+    )
   if (counts.deletedPending > 0)
     warnings.push(
       `${counted(counts.deletedPending, 'pending entry is', 'pending entries are')} not copied, since their messages were deleted`,
@@ -192,7 +194,7 @@ export function withheldWarnings({ source, match }: Migration): string[] {
   const total = selected.reduce((sum, { count }) => sum + count, 0)
   const examples = selected.slice(0, 3).map(({ key }) => key)
   return [
-    `${counted(total, 'message is', 'messages are')} left behind, since consumers of other protocols hold them, or they are delayed (in ${selected.length} lists, such as ${examples.join(', ')}): stop these consumers, or wait until the messages are due`,
+    `${counted(total, 'message is', 'messages are')} left behind, since consumers of other protocols hold them, or they are delayed (in ${counted(selected.length, 'list')}, such as ${examples.join(', ')}): stop these consumers, or wait until the messages are due`,
   ]
 }
 

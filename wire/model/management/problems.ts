@@ -1,4 +1,5 @@
 /** The answer to the query `problems`: what needs an operator's attention now. */
+import { counted } from '../../counted.ts'
 import type { BullmqQueue } from './bullmq.ts'
 import type { GroupSummary } from './groups.ts'
 import type { MemoryShare } from './memory.ts'
@@ -91,7 +92,7 @@ export interface FailingScript {
 /** Says in a sentence what fails, and what to do about it. */
 export function failingScriptText({ user, script, key, failures, message }: FailingScript): string {
   const details = `${user && ` of the user '${user}'`}${key && ` on the key '${key}'`}`
-  return `the Redis script ${script}${details} has failed ${failures} times: ${message}`
+  return `the Redis script ${script}${details} has failed ${counted(failures, 'time')}: ${message}`
 }
 
 /** The result of `admin.problems`. */

@@ -1,4 +1,5 @@
 /** CreateTopics, CreatePartitions, DeleteTopics and DeleteRecords. */
+import { counted } from '../../../../wire/counted.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { VALUE_STORE } from '../../../../wire/model/names.ts'
@@ -170,7 +171,7 @@ export const createPartitions: Handler<'CreatePartitions'> = async ({ topics, va
     await context.catchUp()
     const stream = await findStream(context, name)
     if (count <= stream.partitions) {
-      throw new KafkaError(Code.invalidPartitions, `the topic has ${stream.partitions} partitions already`)
+      throw new KafkaError(Code.invalidPartitions, `the topic has ${counted(stream.partitions, 'partition')} already`)
     }
     if (assignments !== null && assignments.length !== count - stream.partitions) {
       throw new KafkaError(Code.invalidReplicaAssignment, 'there must be one assignment for each new partition')
