@@ -18,9 +18,10 @@ import { isOptions, rejectUnknown } from './base/options.ts'
 import type { Status } from './base/status.ts'
 import { within } from './base/timeouts.ts'
 import type { OpenSocket } from './connection/socket.ts'
+import type { QueueContract } from './message/contracts.ts'
 import type { Body, Message } from './message/message.ts'
-import { checkSchema, type StandardSchema, schemaArgument } from './message/schema.ts'
-import { type Exactly, partsOf, type Topic } from './message/topic.ts'
+import { type StandardSchema, schemaArgument } from './message/schema.ts'
+import { type EventTopic, type Exactly, partsOf, type Topic } from './message/topic.ts'
 import { type BatchMessage, type BatchResult, type PublishBatchOptions, publishBatch } from './publish/batch.ts'
 import type { PubAck } from './publish/pending-items.ts'
 import type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
@@ -35,7 +36,7 @@ import { type CheckedFlowJob, type FlowAck, type FlowJob, sendFlow } from './que
 import { type QueueOperations, queueOperations } from './queue/operations.ts'
 import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
-import { validAnswer } from './request/answer-schema.ts'
+import { checksAnswers, validAnswer } from './request/answer-schema.ts'
 import type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 import type { RequestHandler } from './request/reply.ts'
 import type { ResponderResult } from './request/request-calls.ts'
@@ -221,7 +222,7 @@ export class Client implements AsyncDisposable {
    *   stored; a `dedupId` makes a retry idempotent.
    */
   publish<Given = unknown>(
-    topic: string | Topic<Body, Given>,
+    topic: string | EventTopic<Body, Given>,
     body: Exactly<Given>,
     options?: PublishOptions,
   ): Promise<PubAck> {
@@ -240,7 +241,7 @@ export class Client implements AsyncDisposable {
    * A batch that is larger than the client's buffer waits for space, so leave the messages unchanged until the call
    * ends.
    */
-  publishBatch<const Topics extends readonly (string | Topic)[]>(
+  publishBatch<const Topics extends readonly (string | EventTopic)[]>(
     messages: { readonly [Place in keyof Topics]: BatchMessage<Topics[Place]> },
     options?: PublishBatchOptions,
   ): Promise<BatchResult[]> {
@@ -300,7 +301,7 @@ export class Client implements AsyncDisposable {
    * `publishTimeoutMs`.
    */
   subscribe<T = Body>(
-    pattern: string | Topic<T, Body>,
+    pattern: string | EventTopic<T, Body>,
     handler: FlowHandler<T>,
     options?: SubscribeOptions,
   ): Promise<Subscription>
@@ -308,7 +309,7 @@ export class Client implements AsyncDisposable {
    * Subscribes without a handler, for a `for await` loop, which must settle each message. Invalid arguments throw at
    * once. If the cluster rejects the subscription, `ready` rejects and the loop throws.
    */
-  subscribe<T = Body>(pattern: string | Topic<T, Body>, options?: SubscribeOptions): MessageIterator<T>
+  subscribe<T = Body>(pattern: string | EventTopic<T, Body>, options?: SubscribeOptions): MessageIterator<T>
   subscribe(
     pattern: string | Topic,
     second?: FlowHandler | SubscribeOptions,
@@ -438,22 +439,22 @@ export class Client implements AsyncDisposable {
    * does not retry them. It rejects with:
    * - `NoResponders`, at once, if the topic has no responder.
    * - `Remote` if the responder's handler threw. That error is the `cause`, with its `name`, `code` and `data`.
-   * - `Validation` if the request or the reply does not match its schema. For a reply the `outcome` is `applied`.
+   * - `Validation` if the request does not match its schema, or with the `outcome` `applied` the reply or an error's `data`.
    * - `Timeout` after `timeoutMs`. The responder's `signal` then aborts, but its handler may have run.
    * - `Overloaded` if the responders could not answer in time, and beyond 65,536 pending requests. No handler has run.
    * - `PayloadTooLarge` above 1 MiB.
    */
   request<Answer = Body, Given = unknown>(
-    topic: string | Topic<Body, Given, Answer, Body>,
+    topic: string | Topic<Body, Given, Answer, Body, 'call'>,
     body: Exactly<Given>,
     options?: RequestOptions,
   ): Promise<Message<Answer>> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
-    const { name, schema, answerSchema } = partsOf(topic)
-    const replying = this.#session.requests.request(name, body, options, schema)
-    if (answerSchema === undefined) return replying as Promise<Message<Answer>>
+    const parts = partsOf(topic)
+    const replying = this.#session.requests.request(parts.name, body, options, parts.schema)
+    if (!checksAnswers(parts)) return replying as Promise<Message<Answer>>
     const timeoutMs = options?.timeoutMs ?? this.#settings.requestTimeoutMs
-    return validAnswer(replying, answerSchema, this.#clock, timeoutMs, options?.signal) as Promise<Message<Answer>>
+    return validAnswer(replying, parts, this.#clock, timeoutMs, options?.signal) as Promise<Message<Answer>>
   }
 
   /**
@@ -465,7 +466,7 @@ export class Client implements AsyncDisposable {
    * before the error: `Connection` if the responder or a node between was lost.
    */
   requestStream<Answer = Body, Given = unknown>(
-    topic: string | Topic<Body, Given, Answer, Body>,
+    topic: string | Topic<Body, Given, Answer, Body, 'streamed-call'>,
     body: Exactly<Given>,
     options?: RequestOptions,
   ): AsyncIterableIterator<Message<Answer>> & AsyncDisposable {
@@ -479,7 +480,7 @@ export class Client implements AsyncDisposable {
    * `timeoutMs`, with one result for each. Without responders the list is empty.
    */
   async requestAll<Answer = Body, Given = unknown>(
-    topic: string | Topic<Body, Given, Answer, Body>,
+    topic: string | Topic<Body, Given, Answer, Body, 'call'>,
     body: Exactly<Given>,
     options?: RequestOptions,
   ): Promise<ResponderResult<Answer>[]> {
@@ -507,9 +508,9 @@ export class Client implements AsyncDisposable {
    * with a `code` and `data` counts as an answer, and is not logged. The `signal` aborts the call, and closes the
    * responder when it is aborted later.
    */
-  respond<Ask = Body, Answer = unknown>(
-    pattern: string | Topic<Ask, Body, Body, Answer>,
-    handler: RequestHandler<Ask, Exactly<Answer>>,
+  respond<Ask = Body, Answer = unknown, Kind extends 'call' | 'streamed-call' = 'call' | 'streamed-call'>(
+    pattern: string | Topic<Ask, Body, Body, Answer, Kind>,
+    handler: RequestHandler<Ask, Exactly<Answer>, Exactly<Kind>>,
     options?: RespondOptions,
   ): Promise<Subscription> {
     const responding = this.#respond(pattern, handler as RequestHandler, options)
@@ -521,7 +522,7 @@ export class Client implements AsyncDisposable {
    * and never sent again. The broadcasts of one client arrive in their order, unless it changes its node meanwhile.
    */
   broadcast<Given = unknown>(
-    topic: string | Topic<Body, Given>,
+    topic: string | EventTopic<Body, Given>,
     body: Exactly<Given>,
     options?: BroadcastOptions,
   ): Promise<number> {
@@ -540,7 +541,7 @@ export class Client implements AsyncDisposable {
    * match the topic's schema is skipped, and logged.
    */
   listen<T = Body>(
-    pattern: string | Topic<T, Body>,
+    pattern: string | EventTopic<T, Body>,
     handler: (message: Message<T>) => unknown,
     options?: ListenOptions,
   ): Promise<Listener> {
@@ -561,13 +562,17 @@ export class Client implements AsyncDisposable {
     return await this.#session.broadcaster.listen(partsOf(pattern), handler, options)
   }
 
+  /** Returns a handle for the queue of a contract, with its types and schemas. It does not declare the queue. */
+  queue<T, Given, Output, Progress, OutputGiven, ProgressGiven>(
+    contract: QueueContract<T, Given, Output, Progress, OutputGiven, ProgressGiven>,
+  ): Queue<T, Given, Output, Progress, OutputGiven, ProgressGiven>
   /**
    * Returns a handle for the queue of this name. It does not declare the queue. With a schema, `send` validates bodies,
    * and `consume` and `receive` validate them again. Throws `Validation` for a schema without `~standard`.
    */
-  queue<T = Body, Given = T>(name: string, schema?: StandardSchema<T, Given>): Queue<T, Given> {
-    checkSchema('queue', schema)
-    return new Queue(name, schema, this.#session, this.#settings)
+  queue<T = Body, Given = T>(name: string, schema?: StandardSchema<T, Given>): Queue<T, Given>
+  queue(given: string | QueueContract, schema?: StandardSchema): Queue {
+    return Queue.of(given, schema, this.#session, this.#settings)
   }
 
   /** Returns the handle of a stream. Nothing is sent until one of its methods is called. */

@@ -151,6 +151,16 @@ export type { ClientTlsOptions } from './base/tls-options.ts'
 export type { Client, ClientCloseOptions, DrainOptions, DrainReport, UsageOptions, WhoAmI } from './client.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
 export { type LinkOptions, type ResetLinkOptions, resetLink, runLink } from './link/link.ts'
+export {
+  type AnswerError,
+  type CallTopic,
+  callTopic,
+  type ErrorSchemas,
+  eventTopic,
+  type QueueContract,
+  queueContract,
+  streamedCallTopic,
+} from './message/contracts.ts'
 export type { DeadLetter } from './message/dead-letter.ts'
 export type { ChildOutcome, FlowStatus } from './message/flow-reads.ts'
 export type { Body, FlowMessage, JobMessage, Message, RequestMessage } from './message/message.ts'
@@ -162,7 +172,7 @@ export {
   type RejectOptions,
   RetryAfterError,
 } from './message/settlement.ts'
-export { type BodyFor, type Exactly, type Topic, topic } from './message/topic.ts'
+export { type BodyFor, type EventTopic, type Exactly, type Patterns, type Topic, topic } from './message/topic.ts'
 export {
   BatchError,
   type BatchMessage,
@@ -185,6 +195,7 @@ export type { PurgeDeadLettersOptions } from './queue/purge-dead-letters.ts'
 export type { PauseOptions, Purged, Queue, QueueChanges, QueueOptions, StatsOptions } from './queue/queue.ts'
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
 export type { ResumedFlow } from './queue/resume-flow.ts'
+export type { GivenSettings } from './queue/setting-checks.ts'
 export type { MessageSelector, RemoveOptions, SingleMessageOptions } from './queue/single-messages.ts'
 export type { JobStatus } from './queue/status.ts'
 export type { Transaction } from './queue/transaction.ts'

@@ -19,7 +19,7 @@ import type { ServicePage } from '../../wire/model/management/services.ts'
 import { checkQueueName, checkStreamName, rejectProblem } from '../../wire/model/name-checks.ts'
 import type { AccessKey } from '../../wire/model/permissions/credentials.ts'
 import type { ListedPolicy, Policy, PolicyName } from '../../wire/model/policies/policy.ts'
-import type { ChangeableSettings, SettingChanges } from '../../wire/model/queue-settings.ts'
+import type { ChangeableSettings } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -29,6 +29,7 @@ import { defined, rejectUnknown } from '../base/options.ts'
 import { readAllPages } from '../connection/all-pages.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
+import type { GivenSettings } from '../queue/setting-checks.ts'
 import type { Session } from '../session.ts'
 import type { SeekOptions, SeekResult } from '../stream/group.ts'
 import type { ReadFrom } from '../stream/read-options.ts'
@@ -175,7 +176,7 @@ export class Admin {
    * If several overrides match a queue, the most specific one applies: a name before a pattern, then the pattern with
    * more fixed words, then the one that was set last.
    */
-  setQueues(queues: string, settings: SettingChanges, options?: CallOptions): Promise<void> {
+  setQueues(queues: string, settings: GivenSettings, options?: CallOptions): Promise<void> {
     return setQueues(this.#session, this.#settings, queues, settings, options)
   }
 

@@ -4,31 +4,26 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { QueueOverride } from '../../wire/frames/queries.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
-import {
-  type ChangeableSettings,
-  type QueueSettingName,
-  queueSettings,
-  type SettingChanges,
-} from '../../wire/model/queue-settings.ts'
+import { type ChangeableSettings, type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
-import { deeplyDefined, rejectUnknown } from '../base/options.ts'
-import { checkSetting, untilSettingsApply } from '../queue/setting-checks.ts'
+import { rejectUnknown } from '../base/options.ts'
+import { type GivenSettings, readSettings, untilSettingsApply } from '../queue/setting-checks.ts'
 import type { Session } from '../session.ts'
 
 export async function setQueues(
   session: Session,
   settings: Settings,
   queues: string,
-  changes: SettingChanges,
+  changes: GivenSettings,
   options?: CallOptions,
 ): Promise<void> {
   const names = changeableSettings()
   rejectUnknown('setQueues', changes, names, 'second')
-  const given = Object.entries(deeplyDefined({ ...changes }))
-  if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
-  for (const [name, value] of given) checkSetting(name, value)
-  await override(session, settings, queues, Object.fromEntries(given), rejectUnknown('setQueues', options))
+  const given = readSettings(changes)
+  if (Object.keys(given).length === 0)
+    throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
+  await override(session, settings, queues, given, rejectUnknown('setQueues', options))
 }
 
 export async function unsetQueues(

@@ -1,21 +1,31 @@
 /** Typed topics, with an optional schema. */
-import { checkOldPattern } from '../../wire/model/name-checks.ts'
+import { checkOldPattern, checkPattern } from '../../wire/model/name-checks.ts'
 import type { Body } from './message.ts'
 import { checkSchema, type StandardSchema } from './schema.ts'
 
 /**
  * A topic or a pattern with the type of its bodies, created by `topic()`. Handlers get a `T`. Publishers pass a
  * `Given`, which is another type only if the schema transforms values. In the same way a requester gets an `Answer`,
- * and a responder returns an `AnswerGiven`.
+ * and a responder returns an `AnswerGiven`. `Kind` says which calls accept the topic: by default, all of them.
  */
-export interface Topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer> {
+export interface Topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer, Kind = Body> {
+  /** `event`, `call` or `streamed-call` for a contract. Undefined for the result of `topic()`. */
+  readonly kind?: Kind | undefined
   /** The topic or pattern. */
   readonly name: string
   /** Validates each body when it is sent and when it arrives. */
   readonly schema?: StandardSchema<T, Given> | undefined
   /** Validates each reply to a request when it is sent and when it arrives. */
   readonly answerSchema?: StandardSchema<Answer, AnswerGiven> | undefined
+  /** For each `code` of an error, the schema that validates its `data` when it is sent and when it arrives. */
+  readonly errorSchemas?: Readonly<Record<string, StandardSchema>> | undefined
 }
+
+/** A topic that can be published, broadcast and bound: the result of `eventTopic()` or of `topic()`. */
+export type EventTopic<T = Body, Given = T> = Topic<T, Given, Body, Body, 'event'>
+
+/** One or several patterns, each as a name or a typed topic. */
+export type Patterns<Given = Body> = string | EventTopic<Body, Given> | readonly (string | EventTopic<Body, Given>)[]
 
 /** The type of a body that is sent to a topic. A topic that is a plain string accepts any body. */
 export type BodyFor<To> = To extends { readonly schema?: StandardSchema<Body, infer Given> | undefined }
@@ -29,8 +39,10 @@ export type BodyFor<To> = To extends { readonly schema?: StandardSchema<Body, in
 export type Exactly<T> = [T][T extends unknown ? 0 : never]
 
 /**
- * Creates a typed topic, which the calls that publish, subscribe, request, respond, broadcast or listen accept in
- * place of a name. With a schema, each body is validated when it is sent and when it arrives. Without one, only
+ * Creates a typed topic, which every call accepts in place of a topic's name or a pattern. `eventTopic`, `callTopic`
+ * and `streamedCallTopic` also say how the topic is used.
+ *
+ * With a schema, each body is validated when it is sent and when it arrives. Without one, only
  * TypeScript checks the type: `topic<Order>('orders.created')`.
  *
  * A second schema types and validates the replies to requests, and each chunk of a stream:
@@ -51,4 +63,16 @@ export function topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer>(
 
 export function partsOf(given: string | Topic): Topic {
   return typeof given === 'object' && given !== null ? given : { name: given }
+}
+
+/** Returns the name of a typed topic, and any other value as it is, so that the check of the name can describe it. */
+export function nameOf(given: string | Topic): string {
+  return typeof given === 'object' && typeof given?.name === 'string' ? given.name : (given as string)
+}
+
+/** Throws MeshError Validation for an invalid pattern. */
+export function patternsOf(given: Patterns | undefined): string[] {
+  const patterns = [given ?? []].flat().map(nameOf)
+  for (const pattern of patterns) checkPattern(pattern)
+  return patterns
 }

@@ -10,9 +10,11 @@ import { checkQueueName } from '../../wire/model/name-checks.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { isOptions, rejectUnknown } from '../base/options.ts'
+import type { QueueContract } from '../message/contracts.ts'
 import { checkSize, encodeChecked } from '../message/encode.ts'
 import type { Body } from '../message/message.ts'
 import { allValid, validateOutgoing } from '../message/schema.ts'
+import type { BodyFor } from '../message/topic.ts'
 import type { TransactionOptions } from '../publish/pending-transaction.ts'
 import { attributesOf, MESSAGE_OPTIONS, type MessageOptions } from '../publish/publish-options.ts'
 import type { Session } from '../session.ts'
@@ -23,8 +25,8 @@ import { Queue } from './queue.ts'
  * the whole tree. Only a job without children may have `delayMs` or `deliverAt`.
  */
 export interface FlowJob extends Omit<MessageOptions, 'requireQueue' | 'debounce'> {
-  /** The job's queue, which must exist. With the handle of `client.queue` in place of a name, its schema applies. */
-  readonly queue: string | Queue<Body, Body>
+  /** The job's queue, which must exist. With a contract or the handle of `client.queue`, its schema applies. */
+  readonly queue: string | Queue<Body, Body> | QueueContract
   /** The body of the job's message. */
   readonly body: unknown
   /** The jobs that this one waits for. `message.childResults()` returns their results in this order. */
@@ -37,14 +39,14 @@ export interface FlowJob extends Omit<MessageOptions, 'requireQueue' | 'debounce
 }
 
 /**
- * The compile-time check of a tree of jobs for `client.flow`: each body must have the type of its queue's handle, and
- * no job may have an unknown field. Bodies are not checked if the tree is typed as a plain `FlowJob`.
+ * The compile-time check of a tree of jobs for `client.flow`: each body must have the type of its queue's handle or
+ * contract, and no job may have an unknown field. Bodies are not checked if the tree is typed as a plain `FlowJob`.
  */
 export type CheckedFlowJob<Job> = {
   readonly [Field in keyof Job]: Field extends 'body'
     ? Job[keyof Job & 'queue'] extends { send(body: infer Given): unknown }
       ? Given
-      : unknown
+      : BodyFor<Job[keyof Job & 'queue']>
     : Field extends 'children'
       ? readonly CheckedFlowJob<Extract<Job[Field], readonly unknown[]>[number]>[] | undefined
       : Field extends keyof FlowJob

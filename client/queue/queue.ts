@@ -5,25 +5,21 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DeadLetterCount, QueryAnswer, QueryKind, QueryRequest, QueueConsumer } from '../../wire/frames/queries.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
-import {
-  type FixedSettings,
-  type QueueSettings,
-  queueSettings,
-  type SettingChanges,
-} from '../../wire/model/queue-settings.ts'
+import { type FixedSettings, type QueueSettings, queueSettings } from '../../wire/model/queue-settings.ts'
 import type { QueueStats } from '../../wire/model/queue-stats.ts'
 import { aborted, type CallOptions } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { endable, type WithEnd } from '../base/endable-iterator.ts'
 import { flag, integer } from '../base/option-values.ts'
-import { deeplyDefined, rejectUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
+import { isQueueContract, type QueueContract } from '../message/contracts.ts'
 import type { FlowStatus } from '../message/flow-reads.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
 import { checkSchema, type StandardSchema } from '../message/schema.ts'
-import type { Exactly } from '../message/topic.ts'
+import { type EventTopic, type Exactly, nameOf } from '../message/topic.ts'
 import { type BatchResult, type PublishBatchOptions, publishBatch, type SendBatchMessage } from '../publish/batch.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { PublishOptions } from '../publish/publish-options.ts'
@@ -45,7 +41,7 @@ import { type PeekOptions, readPeekOptions, Stored, type StoredMessage } from '.
 import type { PurgeDeadLettersOptions } from './purge-dead-letters.ts'
 import type { MoveOptions, RedriveOptions } from './redrive.ts'
 import type { ResumedFlow } from './resume-flow.ts'
-import { checkSetting, untilSettingsApply } from './setting-checks.ts'
+import { type GivenSettings, readSettings, untilSettingsApply } from './setting-checks.ts'
 import {
   type MessageSelector,
   type RemoveOptions,
@@ -59,7 +55,7 @@ import { watchJob } from './watch.ts'
 export interface QueueOptions extends QueueSettings {}
 
 /** The settings for `declare`. Null unsets a setting that can change, so that its default applies again. */
-export type QueueChanges = FixedSettings & SettingChanges
+export type QueueChanges = FixedSettings & GivenSettings
 
 /** Options of `queue.stats` and `admin.queues`. */
 export interface StatsOptions {
@@ -107,7 +103,8 @@ export const STATS_OPTIONS: readonly (keyof StatsOptions)[] = ['consistent', 'si
  * needs a newer release waits for a rolling upgrade to finish, and rejects with `Unsupported` at the deadline.
  *
  * Consumers get a `T`. Publishers pass a `Given`, which is another type only if the schema transforms values. The
- * other type parameters do the same for the results and the progress of jobs, and are set by `returning`.
+ * other type parameters do the same for the results and the progress of jobs, and come from a contract or from
+ * `returning`.
  */
 export class Queue<
   T = Body,
@@ -132,11 +129,30 @@ export class Queue<
   }
 
   /**
-   * Returns the name and schema of a queue that is given as a handle or as a name.
+   * Creates the handle for the arguments of `client.queue`.
    *
    * @internal
    */
-  static partsOf(given: string | Queue): { readonly name: string; readonly schema?: StandardSchema | undefined } {
+  static of(
+    given: string | QueueContract,
+    schema: StandardSchema | undefined,
+    session: Session,
+    settings: Settings,
+  ): Queue {
+    checkSchema('queue', schema)
+    if (!isQueueContract(given)) return new Queue(given, schema, session, settings)
+    if (schema !== undefined) throw new MeshError('Validation', 'queue takes no schema beside a contract')
+    const queue = new Queue(given.name, given.schema, session, settings)
+    return Queue.withJobSchemas(queue, { result: given.resultSchema, progress: given.progressSchema })
+  }
+
+  /**
+   * Returns the name and schema of a queue that is given as a handle, a contract or a name.
+   *
+   * @internal
+   */
+  static partsOf(given: string | Queue | QueueContract): Pick<QueueContract, 'name' | 'schema'> {
+    if (isQueueContract(given)) return given
     return given instanceof Queue ? { name: given.name, schema: given.#schema } : { name: given }
   }
 
@@ -220,17 +236,18 @@ export class Queue<
 
   /**
    * Binds the queue to a pattern: from now on it gets the messages of matching topics. Rejects with `NotFound` if there
-   * is no such queue, and with `LimitExceeded` beyond 50,000 bindings.
+   * is no such queue, and with `LimitExceeded` beyond 50,000 bindings. The bodies of a typed topic must have the queue's
+   * type.
    */
-  bind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('bind', this.#bind(pattern, options))
+  bind(pattern: string | EventTopic<Body, Given>, options?: CallOptions): Promise<void> {
+    return this.#session.allowUnawaited('bind', this.#bind(nameOf(pattern), options))
   }
 
   /**
    * Removes a binding. Messages that are already in the queue stay. Also resolves if there is no such binding or queue.
    */
-  unbind(pattern: string, options?: CallOptions): Promise<void> {
-    return this.#session.allowUnawaited('unbind', this.#unbind(pattern, options))
+  unbind(pattern: string | EventTopic, options?: CallOptions): Promise<void> {
+    return this.#session.allowUnawaited('unbind', this.#unbind(nameOf(pattern), options))
   }
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
@@ -520,9 +537,8 @@ export class Queue<
   async #declare(options: QueueChanges, callOptions: CallOptions | undefined): Promise<void> {
     const signal = rejectUnknown('declare', callOptions)
     rejectUnknown('declare', options, Object.keys(queueSettings))
-    const settings: QueueChanges = deeplyDefined({ ...options })
     checkQueueName(this.name)
-    for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
+    const settings = readSettings(options)
     const waiting = untilSettingsApply(this.#session, Object.keys(settings), this.#settings.publishTimeoutMs, signal)
     await this.#command({ type: 'configureQueue', queue: this.name, settings }, signal, waiting && (await waiting))
   }

@@ -13,6 +13,7 @@ import type { Settings } from '../base/connect-options.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { isOptions, rejectUnknown, warnOfUnknown } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
+import type { QueueContract } from '../message/contracts.ts'
 import { Delivery } from '../message/delivery.ts'
 import { encodeChecked } from '../message/encode.ts'
 import type { Body, FlowMessage, Message } from '../message/message.ts'
@@ -24,7 +25,7 @@ import {
   type RejectOptions,
   type Settlement,
 } from '../message/settlement.ts'
-import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
+import { type EventTopic, type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
 import {
@@ -66,16 +67,24 @@ export interface Transaction {
   /** Dead-letters a message that this client got from a queue, as `message.reject` does. Throws like `ack`. */
   reject(message: Message, options?: Pick<RejectOptions, 'error'>): void
   /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
-  publish<Given = unknown>(topic: string | Topic<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
+  publish<Given = unknown>(
+    topic: string | EventTopic<Body, Given>,
+    body: Exactly<Given>,
+    options?: MessageOptions,
+  ): void
   /**
-   * Publishes a message to this queue alone, as `queue.send` does. With the handle of `client.queue` in place of a
-   * name, the queue's type and schema apply.
+   * Publishes a message to this queue alone, as `queue.send` does. With a contract or the handle of `client.queue` in
+   * place of a name, the queue's type and schema apply.
    */
-  send<Given = unknown>(queue: string | Queue<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
+  send<Given = unknown>(
+    queue: string | Queue<Body, Given> | QueueContract<Body, Given>,
+    body: Exactly<Given>,
+    options?: MessageOptions,
+  ): void
   /** Appends a message to a stream, as `stream.append` does. A `Conflict` fails the whole transaction. */
   append<Given = unknown>(
     stream: string | { readonly name: string },
-    topic: string | Topic<Body, Given>,
+    topic: string | EventTopic<Body, Given>,
     body: Exactly<Given>,
     options?: Omit<AppendOptions, 'signal' | 'timeoutMs'>,
   ): void
@@ -153,7 +162,7 @@ class Collector implements Transaction {
     this.#add(name, body, options, this.#settings.requireQueue, schema, `the message to '${name}'`)
   }
 
-  send(queue: string | Queue, body: unknown, options?: MessageOptions): void {
+  send(queue: string | Queue | QueueContract, body: unknown, options?: MessageOptions): void {
     const { name, schema } = Queue.partsOf(queue)
     checkQueueName(name)
     this.#add(queueDestination(name), body, options, false, schema, `the message to the queue '${name}'`)

@@ -45,10 +45,17 @@ export function reply<T = unknown>(body?: T, options?: ReplyOptions): Reply<T> {
 /** What a handler answers with: the body of the reply or a `reply` with that body, or an async iterable of those. */
 export type RequestAnswer<Answer = unknown> = Answer | Reply<Answer> | AsyncIterable<Answer | Reply<Answer>>
 
-/** The handler of `respond`. It returns its answer or a promise of it. To stream a reply, it is an async generator. */
-export type RequestHandler<Ask = unknown, Answer = unknown> = (
-  request: RequestMessage<Ask>,
-) => RequestAnswer<Answer> | Promise<RequestAnswer<Answer>>
+/**
+ * The handler of `respond`. It returns its answer or a promise of it. To stream a reply, it is an async generator, which
+ * the `Kind` of a `callTopic` does not allow.
+ */
+export type RequestHandler<
+  Ask = unknown,
+  Answer = unknown,
+  Kind = 'call' | 'streamed-call',
+> = 'streamed-call' extends Kind
+  ? (request: RequestMessage<Ask>) => RequestAnswer<Answer> | Promise<RequestAnswer<Answer>>
+  : (request: RequestMessage<Ask>) => Answer | Reply<Answer> | Promise<Answer | Reply<Answer>>
 
 /** What an adapter's handler returns to free its slot. The reply is sent by the request's token. */
 export const repliedElsewhere = Symbol('replied elsewhere')

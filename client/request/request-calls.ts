@@ -8,7 +8,7 @@ import type { Message } from '../message/message.ts'
 import { awaitValidation } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 import type { SessionContext } from '../publish/session-context.ts'
-import { checkEach, validAnswer } from './answer-schema.ts'
+import { checkEach, checksAnswers, failValidly, validAnswer } from './answer-schema.ts'
 import { ChunkReceiver } from './chunk-receiver.ts'
 import type { PreparedRequest, Requester, RequestOptions } from './requester.ts'
 
@@ -42,12 +42,12 @@ export class RequestCalls {
         if (!stream.isOver) await this.#requester.send(request, leftMs, 0, stream)
       }),
     )
-    const { answerSchema } = topic
-    if (answerSchema === undefined) return stream
+    if (!checksAnswers(topic)) return stream
     const timeoutMs = options?.timeoutMs ?? this.#timeoutMs
     const { clock } = this.#context
-    const check = (chunk: Message) => validAnswer(Promise.resolve(chunk), answerSchema, clock, timeoutMs, signal)
-    return endable(() => checkEach(stream, check))
+    const check = (chunk: Message) => validAnswer(Promise.resolve(chunk), topic, clock, timeoutMs, signal)
+    const fail = (error: unknown) => failValidly(error, topic, clock, timeoutMs, signal)
+    return endable(() => checkEach(stream, check, fail))
   }
 
   all(topic: Topic, body: unknown, options: RequestOptions | undefined): Promise<ResponderResult[]> {
@@ -59,7 +59,7 @@ export class RequestCalls {
       const rows = await this.#listeners(topic.name, leftMs(), signal)
       const ask = ({ listener }: ListenerRow) => {
         const replying = this.#requester.send(request, leftMs(), listener)
-        return topic.answerSchema ? validAnswer(replying, topic.answerSchema, clock, leftMs(), signal) : replying
+        return checksAnswers(topic) ? validAnswer(replying, topic, clock, leftMs(), signal) : replying
       }
       const results = await Promise.allSettled(rows.map(ask))
       // A cancellation is no result of a responder, and fails the whole call.

@@ -19,7 +19,7 @@ import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import type { CloseOptions, Subscription } from '../subscribe/subscription.ts'
 import { AdmissionQueue } from './admission-queue.ts'
-import { withValidAnswer } from './answer-schema.ts'
+import { checksAnswers, withValidAnswer } from './answer-schema.ts'
 import { IncomingRequests, OPEN_MAX } from './incoming-requests.ts'
 import type { OpenRequest, Served } from './open-requests.ts'
 import type { PermissionWatch } from './permission-watch.ts'
@@ -59,17 +59,18 @@ export class Responders {
   }
 
   async respond(
-    { name: pattern, schema, answerSchema }: Topic,
+    topic: Topic,
     handler: RequestHandler,
     options: RespondOptions | undefined,
     raw?: Served['raw'],
   ): Promise<Subscription> {
+    const { name: pattern, schema } = topic
     const signal = rejectUnknown('respond', options, ['concurrency', 'signal'])
     const given = options ? options.concurrency : undefined
     const concurrency = given === undefined ? undefined : wholeNumber('concurrency', given, 1, OPEN_MAX)
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'respond needs a function that answers')
-    const answer = answerSchema === undefined ? handler : withValidAnswer(handler, answerSchema)
+    const answer = checksAnswers(topic) ? withValidAnswer(handler, topic) : handler
     const responder = new Responder(
       pattern,
       schema === undefined ? answer : validating(schema, answer),

@@ -12,11 +12,12 @@ import {
   toBase64,
 } from '../../wire/model/schedule.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
+import type { QueueContract } from '../message/contracts.ts'
 import { encodeChecked } from '../message/encode.ts'
 import type { Body } from '../message/message.ts'
 import { RequestReplyMessage } from '../message/request-reply-message.ts'
 import { type ValidationResult, validateOutgoing } from '../message/schema.ts'
-import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
+import { type EventTopic, type Exactly, partsOf } from '../message/topic.ts'
 import { attributesOf, type MessageOptions } from '../publish/publish-options.ts'
 import { Queue } from '../queue/queue.ts'
 
@@ -47,9 +48,9 @@ export interface IntervalRule {
 export interface ScheduleMessage<Given = unknown>
   extends Pick<MessageOptions, 'headers' | 'contentType' | 'correlationId' | 'replyTo' | 'priority' | 'ttlMs'> {
   /** The topic to publish to, as a name or a typed topic. */
-  readonly topic?: string | Topic<Body, Given> | undefined
-  /** The queue to send to, as a name or the handle of `client.queue`. */
-  readonly queue?: string | Queue<Body, Given> | undefined
+  readonly topic?: string | EventTopic<Body, Given> | undefined
+  /** The queue to send to, as a name, a contract or the handle of `client.queue`. */
+  readonly queue?: string | Queue<Body, Given> | QueueContract<Body, Given> | undefined
   /** The body, as in `publish`. Default: undefined. */
   readonly body?: Exactly<Given> | undefined
   /**

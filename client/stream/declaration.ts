@@ -4,21 +4,22 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'
 import { clusterLimits } from '../../wire/model/cluster-limits.ts'
-import { checkPattern } from '../../wire/model/name-checks.ts'
 import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
 import { flag, integer, wholeNumber } from '../base/option-values.ts'
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
+import type { Body } from '../message/message.ts'
+import { type Patterns, patternsOf } from '../message/topic.ts'
 import type { Retention } from './stats.ts'
 
 /** The settings for `stream.declare`. */
-export interface StreamOptions {
+export interface StreamOptions<Given = Body> {
   /**
    * How long each partition keeps its messages: `'forever'`, or at least one of `ageMs`, `bytes` and `count`. With
    * `'latest'` the stream keeps the last message of each key, and that cannot be changed later.
    */
   readonly retention: Retention
   /** The patterns of the topics whose messages the stream gets. Default: none, so it gets only its own appends. */
-  readonly bind?: string | readonly string[] | undefined
+  readonly bind?: Patterns<Given> | undefined
   /**
    * The number of partitions, up to 1,000 in all streams together. Messages are ordered within a partition, and their key
    * chooses it. Default 1.
@@ -67,8 +68,7 @@ export function declarationOf(stream: string, settings: StreamOptions): Declarat
   ])
   const isLatest = settings?.retention === 'latest'
   const retention = isLatest ? {} : limitsOf(settings?.retention)
-  const bind = [settings.bind ?? []].flat()
-  for (const pattern of bind) checkPattern(pattern)
+  const bind = patternsOf(settings.bind)
   const given = (name: 'segmentBytes' | 'maxKeys' | 'maxBytes', min: number, max: number) =>
     settings[name] === undefined ? undefined : wholeNumber(name, settings[name], min, max)
   const optional = defined({

@@ -1,16 +1,17 @@
 /** The handle of a group: a queue that reads its messages from a stream. The handle itself has no state. */
 import { MeshError } from '../../wire/errors.ts'
-import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
+import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { queueSettings } from '../../wire/model/queue-settings.ts'
 import type { GroupStart, StreamInfo } from '../../wire/model/stream.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag } from '../base/option-values.ts'
-import { deeplyDefined, rejectUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
+import { type Patterns, patternsOf } from '../message/topic.ts'
 import { Queue, type QueueChanges, type StatsOptions } from '../queue/queue.ts'
-import { checkSetting } from '../queue/setting-checks.ts'
+import { readSettings } from '../queue/setting-checks.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from './page-source.ts'
 import { type ReadFrom, startOf } from './read-options.ts'
@@ -24,7 +25,7 @@ export type GroupOptions = QueueChanges & {
    * Up to 32 topic patterns. From now on the group reads only the messages whose topics match one of them. With `[]` it
    * reads all messages. Default: the group's present patterns, or all messages.
    */
-  readonly match?: string | readonly string[] | undefined
+  readonly match?: Patterns | undefined
 }
 
 /** Options of `group.seek`. */
@@ -149,10 +150,8 @@ export class Group<
     rejectUnknown('declare', options, ['start', 'match', ...Object.keys(queueSettings)])
     checkQueueName(this.name)
     const { start = 'first', match: patterns, ...others } = options
-    const settings: QueueChanges = deeplyDefined(others)
-    for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
-    const match = patterns === undefined ? undefined : [patterns].flat()
-    for (const pattern of match ?? []) checkPattern(pattern)
+    const settings = readSettings(others)
+    const match = patterns === undefined ? undefined : patternsOf([patterns].flat())
     // Do not await anything if `start` is `'first'` or `'new'`, which need no query for offsets. The command is then
     // sent before the client's later publishes.
     const resolved = start === 'first' || start === 'new' ? { start } : await this.#resolveForNew(start, signal)

@@ -1,10 +1,11 @@
 /** The options of `stream.read`. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { checkPattern, checkText } from '../../wire/model/name-checks.ts'
+import { checkText } from '../../wire/model/name-checks.ts'
 import { flag, time, wholeNumber } from '../base/option-values.ts'
 import { isOptions, rejectUnknown } from '../base/options.ts'
 import type { StandardSchema } from '../message/schema.ts'
+import { type Patterns, patternsOf } from '../message/topic.ts'
 import { type Position, parsePosition } from './position.ts'
 
 /**
@@ -40,7 +41,7 @@ export interface ReadOptions {
   /** Only the messages with this key. Needs a stream with `keys`. Default: all messages. */
   readonly key?: string | undefined
   /** Only the messages whose topics match one of these patterns. Default, and with `[]`: all messages. */
-  readonly match?: string | readonly string[] | undefined
+  readonly match?: Patterns | undefined
   /** With `false`, the reader ends after the messages confirmed before it began. Default `true`: it waits for more. */
   readonly follow?: boolean | undefined
   /**
@@ -74,8 +75,7 @@ export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
   const { from = 'first', follow, onGap, signal } = options
   if (onGap !== undefined && typeof onGap !== 'function') throw new MeshError('Validation', 'onGap must be a function')
   const key = options.key === undefined ? undefined : checkText('key', options.key)
-  const match = [options.match ?? []].flat()
-  for (const pattern of match) checkPattern(pattern)
+  const match = patternsOf(options.match)
   if (from === 'last' && (key !== undefined || match.length > 0))
     throw new MeshError(
       'Validation',

@@ -9,7 +9,7 @@ import { flag } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
-import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
+import { type EventTopic, type Exactly, nameOf, partsOf } from '../message/topic.ts'
 import type { AppendAck } from '../publish/pending-items.ts'
 import type { AppendOptions } from '../publish/publish-options.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
@@ -55,7 +55,7 @@ export class Stream<T = Body, Given = T> {
    * Rejects with `Precondition` if a queue has this name, or if the call would add partitions to a single-partition
    * stream that Redis groups, Redis clients or AMQP consumers use, because they depend on it having one partition.
    */
-  async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
+  async declare(settings: StreamOptions<Given>, options?: CallOptions): Promise<void> {
     await this.#command('declare', declarationOf(this.name, settings), options)
   }
 
@@ -69,15 +69,15 @@ export class Stream<T = Body, Given = T> {
   }
 
   /** Makes the stream get the messages on all topics that match the pattern. Needs the permission `subscribe` for it. */
-  async bind(pattern: string, options?: CallOptions): Promise<void> {
-    checkPattern(pattern)
-    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern }, options)
+  async bind(pattern: string | EventTopic<Body, Given>, options?: CallOptions): Promise<void> {
+    checkPattern(nameOf(pattern))
+    await this.#command('bind', { type: 'bindStream', stream: this.name, pattern: nameOf(pattern) }, options)
   }
 
   /** Removes a binding, if it exists. Stored messages stay. */
-  async unbind(pattern: string, options?: CallOptions): Promise<void> {
-    checkPattern(pattern)
-    await this.#command('unbind', { type: 'unbindStream', stream: this.name, pattern }, options)
+  async unbind(pattern: string | EventTopic, options?: CallOptions): Promise<void> {
+    checkPattern(nameOf(pattern))
+    await this.#command('unbind', { type: 'unbindStream', stream: this.name, pattern: nameOf(pattern) }, options)
   }
 
   /** Deletes the stream with all its messages and groups, if it exists. Needs the permission `manage`. */
@@ -91,7 +91,7 @@ export class Stream<T = Body, Given = T> {
    * atomically. Needs the permission `publish` for the topic.
    */
   append<Event extends Given = Given>(
-    topic: string | Topic<Body, Event>,
+    topic: string | EventTopic<Body, Event>,
     body: Exactly<Event>,
     options?: AppendOptions,
   ): Promise<AppendAck> {
