@@ -23,7 +23,7 @@ const ANSWERS_TO_SENDER = [...ANSWERS, SCHEMA_MISMATCH]
 /** Returns a reply, or a part of a streamed one, as a customer gets it. */
 export function replyForCustomer(item: RepliedItem): RepliedItem {
   const [request, message, code, , thrown] = item
-  if (code === true) return [request, partForCustomer(message!), true]
+  if (code === true) return item.with(1, partForCustomer(message!)) as unknown as RepliedItem
   return code === 'Remote' && !isOwnAnswer(thrown) ? [request, null, code, FAILED] : item
 }
 

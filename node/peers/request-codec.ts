@@ -54,6 +54,11 @@ export interface PeerReply {
   /** True if the message is a part of a stream, which does not end the request. */
   readonly isPart?: boolean
   /**
+   * The session that has sent a part or an error. The requester of a stream knows the nonce from its ticket, so that
+   * alone proves nothing. Absent if a node has made the reply, or a node of 0.8.0 has passed it on.
+   */
+  readonly responder?: number | undefined
+  /**
    * True if this reply was forwarded because the requester's session has moved to another node. The forwarding node has
    * already matched the reply to its request, so the receiver delivers it without a check.
    */
@@ -161,7 +166,8 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
     replies.map((r) => {
       const { code = null, error = null, epoch = 0, thrown } = r
       const row: unknown[] = [r.requester, r.request, r.nonce, r.message, code, error, !!r.unseen, !!r.checked, epoch]
-      if (thrown !== undefined || r.busy || r.isPart) row.push(thrown ?? null, !!r.busy, !!r.isPart)
+      if (thrown !== undefined || r.busy || r.isPart || r.responder)
+        row.push(thrown ?? null, !!r.busy, !!r.isPart, r.responder ?? 0)
       return row
     }),
   )
@@ -170,7 +176,21 @@ export function encodeReplies(replies: readonly PeerReply[]): Uint8Array {
 /** Throws RangeError or a MessagePack error if the payload is malformed. */
 export function decodeReplies(payload: Uint8Array): PeerReply[] {
   return rows(payload).map(
-    ([requester, request, nonce, message, code, error, unseen, checked, epoch, thrown, busy, isPart]) => ({
+    ([
+      requester,
+      request,
+      nonce,
+      message,
+      code,
+      error,
+      unseen,
+      checked,
+      epoch,
+      thrown,
+      busy,
+      isPart,
+      responder = 0,
+    ]) => ({
       requester: count(requester),
       request: count(request),
       nonce: count(nonce),
@@ -183,6 +203,7 @@ export function decodeReplies(payload: Uint8Array): PeerReply[] {
       thrown: thrown === undefined || thrown === null ? undefined : readErrorDetails(thrown),
       busy: busy === true,
       isPart: isPart === true,
+      responder: count(responder) || undefined,
     }),
   )
 }

@@ -13,7 +13,9 @@
  * (retry-queue.ts). The requester also gets an error when its responder does not come back (absent-sessions.ts).
  *
  * A requester's feedback follows its request to the responder: a cancellation, or the credit of a streamed reply. The
- * two clients recover lost parts of a stream themselves, so a node may drop parts and credit.
+ * two clients recover lost parts of a stream themselves, so a node may drop parts and credit. A stream outlasts the
+ * death of either node: it waits for its responder to reconnect, and its requester's next node rebuilds it from a
+ * ticket (rebuilt-streams.ts).
  */
 import type { Clock } from '../../raft/index.ts'
 import type { ErrorCode } from '../../wire/errors.ts'
@@ -28,6 +30,7 @@ import {
   readFeedback,
   STREAM_SILENCE_MS,
 } from '../../wire/frames/requests.ts'
+import { encodeRows } from '../../wire/frames/rows.ts'
 import { limits } from '../../wire/limits.ts'
 import { Outcome, type RequestMetrics } from '../../wire/model/management/request-counts.ts'
 import type { ListenerRow } from '../../wire/model/management/services.ts'
@@ -45,6 +48,7 @@ import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
 import { Outgoing, type UnsentHandler } from './outgoing.ts'
 import { ParkedReplies } from './parked-replies.ts'
+import { CUSTOMER_REBUILT_MAX, rebuildStream } from './rebuilt-streams.ts'
 import { RequestStats } from './request-stats.ts'
 import { writeToken } from './request-token.ts'
 import { listResponders } from './responder-list.ts'
@@ -53,6 +57,7 @@ import { type ReplySender, Responders } from './responders.ts'
 import { RetryQueue } from './retry-queue.ts'
 import { SessionMoves } from './session-moves.ts'
 import { ShutdownHandover } from './shutdown-handover.ts'
+import { readTicket, writeTicket } from './stream-ticket.ts'
 import { Waiting, WaitingRequests } from './waiting-requests.ts'
 
 /** A node forgets an unanswered request after this time, since clients wait no longer. Milliseconds. */
@@ -68,6 +73,8 @@ const RESPONDER_WAIT_TIMEOUTS = 3
 const RESPONDER_WAIT_SHARE = 0.8
 /** A request fails with `Overloaded` once this many responders have declined it. */
 const DECLINES_MAX = 2
+/** A part without chunks, which carries the ticket of a stream that has not begun. */
+const EMPTY_PART = new Uint8Array(encodeRows([[0, 0, false]]))
 
 const outcomeOfEnding: Readonly<Record<Ending, Outcome>> = {
   [Ending.aborted]: Outcome.cancelled,
@@ -158,11 +165,17 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   #sweep(nowMs: number): void {
     const isGone = this.#moves.sweep(nowMs)
-    this.#waiting.sweep(isGone, (requester, request, { windowBytes, heardMs, expiresMs }, hasGone) => {
-      if (windowBytes === 0 && expiresMs <= nowMs) this.#feedback(requester, request, [Ending.timedOut])
-      else if (hasGone || (windowBytes > 0 && nowMs - heardMs >= STREAM_SILENCE_MS)) {
+    this.#waiting.sweep(isGone, (requester, request, waiting, hasGone) => {
+      const isStream = waiting.windowBytes > 0
+      if (!isStream && waiting.expiresMs <= nowMs) this.#feedback(requester, request, [Ending.timedOut])
+      else if (hasGone && (!isStream || this.#options.replica.ready)) {
         this.#feedback(requester, request, [Ending.aborted])
         if (!this.#moves.hasEnded(requester)) this.#lost(requester, request, 'the requester was away for too long')
+      } else if (isStream && nowMs - waiting.heardMs >= STREAM_SILENCE_MS) {
+        // This node may have been cut off or stalled, while another one has rebuilt the stream. So it tells nobody. The
+        // responder notices a real silence itself, and the requester's next credit is answered with an error.
+        waiting.end(Outcome.cancelled, nowMs)
+        this.#waiting.delete(requester, request)
       }
     })
     if (this.stats.sweep(nowMs)) this.#picker.forgetRotations()
@@ -195,11 +208,15 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   ask(session: ClientSession, items: readonly (RequestItem | FeedbackItem)[]): void {
     const requester = session.attachment.session
     const nowMs = this.#options.clock.now()
+    let hasRebuilt = false
     for (const row of items) {
       const item = row as RequestItem
       const [request, topic, timeoutMs, message] = item
       if (timeoutMs === 0 && topic === '') {
-        this.#feedback(requester, request, readFeedback(row.slice(4)))
+        const feedback = readFeedback(row.slice(4))
+        if (this.#takeTicket(session, request, message, nowMs)) hasRebuilt = true
+        this.#feedback(requester, request, feedback)
+        if (feedback[0] === 0) this.#offerTicket(session, request)
         continue
       }
       const problem = this.#problem(session, item)
@@ -211,13 +228,39 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       waiting.caller = session.callerOf(item)
       if (item.length > 4) {
         const [, , , , windowBytes = 0, listener = 0] = item
-        Object.assign(waiting, { windowBytes, listener, isAddressed: listener > 0, heardMs: nowMs })
+        Object.assign(waiting, { listener, isAddressed: listener > 0 })
+        waiting.stream(windowBytes, nowMs)
       }
       if (!this.#waiting.add(requester, request, waiting)) {
         session.replied([request, null, 'Overloaded', 'too many requests are waiting for replies'])
       } else if (!this.#tryResponder(requester, request, waiting, nowMs))
         this.#pickAfterBarrier(requester, request, waiting)
     }
+    if (hasRebuilt) this.#moves.tookOver(requester)
+  }
+
+  /** Reads the ticket that comes with feedback. Returns true if the stream was unknown, and is rebuilt now. */
+  #takeTicket(session: ClientSession, request: number, ticket: Uint8Array, nowMs: number): boolean {
+    const requester = session.attachment.session
+    const known = this.#waiting.get(requester, request)
+    if (known !== undefined) {
+      known.isTicketKept ||= readTicket(ticket)?.nonce === known.nonce && known.responder !== 0
+      return false
+    }
+    if (!this.#moves.mayRebuild(requester)) return false
+    if (session.isCustomer && this.#waiting.countOf(requester) >= CUSTOMER_REBUILT_MAX) return false
+    const waiting = rebuildStream(session, ticket, this.#options.replica.machine, nowMs)
+    if (waiting === undefined || !this.#waiting.add(requester, request, waiting)) return false
+    waiting.isTicketKept = true
+    this.#watch(waiting.responder)
+    return true
+  }
+
+  /** Answers credit with the ticket while no part has brought it, since a handler may take long for its first chunk. */
+  #offerTicket(session: ClientSession, request: number): void {
+    const waiting = this.#waiting.get(session.attachment.session, request)
+    if (waiting === undefined || waiting.isTicketKept || waiting.hasParts) return
+    if (waiting.windowBytes > 0 && waiting.responder !== 0) this.#sendPart(session, request, EMPTY_PART, waiting)
   }
 
   /** Passes a requester's feedback on to the responder. Any feedback but credit ends the request. */
@@ -232,11 +275,20 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     }
     const nowMs = this.#options.clock.now()
     const [ending] = feedback
-    if (ending === 0) waiting.heardMs = nowMs
+    if (ending === 0) this.#credited(requester, request, waiting, nowMs)
     else {
       waiting.end(outcomeOfEnding[ending], nowMs, ending === Ending.failed || ending === Ending.answeredWithError)
       this.#waiting.delete(requester, request)
     }
+  }
+
+  /** Fails a stream once its credit has been dropped for so long that the responder has given it up. */
+  #credited(requester: number, request: number, waiting: Waiting, nowMs: number): void {
+    const { mesh, node, replica } = this.#options
+    const at = replica.machine.sessions.get(waiting.responder)?.attachment?.node ?? node
+    waiting.heardMs = nowMs
+    if (at === node || mesh.connected(at)) waiting.reachedMs = nowMs
+    else if (nowMs - waiting.reachedMs >= STREAM_SILENCE_MS) this.#unreachable(requester, request, at)
   }
 
   /** The request has ended, or was lost with the requester's previous node, or that node is still handing it over. */
@@ -263,8 +315,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     return this.stats.metrics(this.#options.replica.machine.sessions.allListeners(), this.#options.node)
   }
 
-  answer(items: readonly ReplyItem[]): void {
-    this.#responders.answer(items)
+  answer(items: readonly ReplyItem[], responder?: number): void {
+    this.#responders.answer(items, responder)
   }
 
   /**
@@ -317,7 +369,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /**
    * Called when a peer is unreachable. Fails the requests that were sent to it, although they may have been delivered.
-   * Requests whose responders have moved to another node keep waiting, since these will still answer.
+   * Requests whose responders have moved to another node keep waiting, since these will still answer. So do streams,
+   * whose responders send again what was lost once they have reconnected.
    */
   onLost(node: string): void {
     const hasLeft = this.#handover.stageOf(node) > 0
@@ -325,13 +378,16 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     for (const [requester, request, waiting] of this.#waiting.filter((each) => each.node === node)) {
       const responder = this.#options.replica.machine.sessions.get(waiting.responder)
       const at = responder?.attachment?.node ?? ''
-      if (responder !== undefined && (hasLeft || (at !== '' && at !== node))) waiting.node = at
-      else {
-        // A customer learns no names of nodes (ADR 89), and a requester that is not attached here may be one.
-        const name = this.#options.gateway.session(requester)?.isCustomer === false ? ` ${node}` : ''
-        this.#lost(requester, request, `the responder's node${name} cannot be reached`)
-      }
+      const mayAnswer = hasLeft || waiting.windowBytes > 0 || (at !== '' && at !== node)
+      if (responder !== undefined && mayAnswer) waiting.node = at
+      else this.#unreachable(requester, request, node)
     }
+  }
+
+  #unreachable(requester: number, request: number, node: string): void {
+    // A customer learns no names of nodes (ADR 89), and a requester that is not attached here may be one.
+    const name = this.#options.gateway.session(requester)?.isCustomer === false ? ` ${node}` : ''
+    this.#lost(requester, request, `the responder's node${name} cannot be reached`)
   }
 
   /** Fails the requests of responders that did not come back. Whether they were processed is unknown. */
@@ -463,7 +519,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     }
     // Ignore a reply with the wrong nonce. It answers an earlier attempt, or comes from a client that never got the
     // request.
-    if (reply.nonce !== waiting.nonce) return
+    if (reply.nonce !== waiting.nonce || (reply.responder ?? waiting.responder) !== waiting.responder) return
     const nowMs = this.#options.clock.now()
     if (reply.isPart) return this.#passPart(reply, waiting, nowMs)
     if (reply.message !== null && this.#options.gateway.session(requester)?.hasRoomForReplies === false) {
@@ -477,6 +533,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       waiting.end(outcomeOf(reply), nowMs, reply.message === null)
       return this.#finish(reply)
     }
+    // Without its message, the request can go to no other responder.
+    if (waiting.message === undefined && !reply.busy) return this.#lost(requester, request, 'the stream was lost')
     const record = waiting.release()
     waiting.refused(nowMs)
     if (!reply.busy) return this.#pickAfterBarrier(requester, request, waiting)
@@ -492,9 +550,15 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Drops a part that the requester cannot take now. The requester asks for it again when it has caught up. */
   #passPart({ requester, request, message }: PeerReply, waiting: Waiting, nowMs: number): void {
     if (waiting.windowBytes === 0 || message === null) return
-    waiting.gotPart(nowMs)
-    const session = this.#options.gateway.session(requester)
-    if (session?.socket.open && !session.isSlow) session.replied([request, message, true])
+    if (waiting.isRebuilt) waiting.resume(this.#picker.recordOf(waiting.topic, waiting.listener, nowMs))
+    else waiting.gotPart(nowMs)
+    this.#sendPart(this.#options.gateway.session(requester), request, message, waiting)
+  }
+
+  /** Any part may be lost, so each has the ticket until the requester has shown it. */
+  #sendPart(session: ClientSession | undefined, request: number, part: Uint8Array, waiting: Waiting): void {
+    if (!session?.socket.open || session.isSlow) return
+    session.replied(waiting.isTicketKept ? [request, part, true] : [request, part, true, writeTicket(waiting)])
   }
 
   #finish(reply: PeerReply): void {
@@ -520,9 +584,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { isAddressed, listener, caller, windowBytes } = note
     const nowMs = this.#options.clock.now()
     const waiting = new Waiting(topic, message ?? undefined, nowMs + remainingMs)
-    Object.assign(waiting, { nonce, responder, node, isAddressed, listener, caller, windowBytes })
+    Object.assign(waiting, { nonce, responder, node, isAddressed, listener, caller })
     waiting.origin = note.origin || from
-    waiting.heardMs = nowMs
+    waiting.stream(windowBytes, nowMs)
     if (!this.#waiting.add(requester, request, waiting)) {
       const error = 'the requester has moved to a node where too many requests are waiting already'
       this.#finish({ requester, request, nonce, message: null, code: 'Connection', error })

@@ -89,10 +89,10 @@ export class Responders {
     }
   }
 
-  answer(items: readonly ReplyItem[]): void {
+  answer(items: readonly ReplyItem[], responder: number | undefined): void {
     for (const item of items) {
       const to = readToken(item[0])
-      if (to !== undefined) this.#options.requests.reply(to.node, replyOf(to, item))
+      if (to !== undefined) this.#options.requests.reply(to.node, replyOf(to, item, responder))
     }
   }
 
@@ -105,11 +105,11 @@ export class Responders {
   }
 }
 
-function replyOf({ requester, request, nonce }: RequestAddress, item: ReplyItem): PeerReply {
+function replyOf({ requester, request, nonce }: RequestAddress, item: ReplyItem, responder?: number): PeerReply {
   const reply = { requester, request, nonce, message: item[1] }
-  if (item[1] !== null) return item[2] ? { ...reply, isPart: true } : reply
+  if (item[1] !== null) return item[2] ? { ...reply, responder, isPart: true } : reply
   const [, , error = '', about] = item
-  if (about?.unseen) return { ...reply, unseen: true, busy: about.busy }
-  if (about?.lost) return { ...reply, code: 'Connection', error }
-  return { ...reply, code: 'Remote', error, ...(about && { thrown: about }) }
+  if (about?.unseen) return { ...reply, responder, unseen: true, busy: about.busy }
+  if (about?.lost) return { ...reply, responder, code: 'Connection', error }
+  return { ...reply, responder, code: 'Remote', error, ...(about && { thrown: about }) }
 }

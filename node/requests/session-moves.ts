@@ -101,6 +101,18 @@ export class SessionMoves {
     return (this.#arrivedMs.get(requester) ?? Number.NEGATIVE_INFINITY) + waitMs
   }
 
+  /**
+   * Whether the requester's streams may be rebuilt from their tickets. It must have arrived lately. A previous node that
+   * is connected first gets a peer timeout to hand them over, but no more, since it may have been restarted.
+   */
+  mayRebuild(requester: number): boolean {
+    const { clock, mesh, peerTimeoutMs } = this.#options
+    const arrivedMs = this.#arrivedMs.get(requester)
+    const previous = this.#left.get(requester)?.node
+    if (arrivedMs === undefined) return false
+    return previous === undefined || !mesh.connected(previous) || clock.now() - arrivedMs >= peerTimeoutMs
+  }
+
   /** Whether the session has ended. False for a session that this replica has not applied yet. */
   hasEnded(session: number): boolean {
     const { machine } = this.#options.replica
@@ -191,6 +203,11 @@ export class SessionMoves {
     const nowMs = this.#options.clock.now()
     const notes: WaitsNote[] = []
     for (const [request, waiting] of this.#options.waiting.of(to.session)) {
+      // The next node would take the ticket's word for true. It rebuilds the stream itself.
+      if (waiting.isRebuilt) {
+        this.#options.waiting.delete(to.session, request)
+        continue
+      }
       const { topic, nonce, responder, node, message = null, expiresMs } = waiting
       const { origin, isAddressed, listener, caller, windowBytes } = waiting
       const remainingMs = Math.max(0, expiresMs - nowMs)

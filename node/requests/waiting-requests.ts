@@ -34,6 +34,12 @@ export class Waiting {
   windowBytes = 0
   /** When the requester of a stream last sent feedback. */
   heardMs = 0
+  /** When the requester's credit last found the responder's node connected. */
+  reachedMs = 0
+  /** True once the requester has shown the ticket of the current attempt. */
+  isTicketKept = false
+  /** True if the request was rebuilt from a ticket, and no part has proven that ticket true yet. */
+  isRebuilt = false
   /** The listener that was picked last, or the only one that may get the request if it `isAddressed`. */
   listener = 0
   isAddressed = false
@@ -71,7 +77,7 @@ export class Waiting {
 
   /**
    * The request's message. Undefined if the requester has moved here, and its previous node handed the request over
-   * without the message.
+   * without the message, or the request was rebuilt from a ticket.
    */
   get message(): Uint8Array | undefined {
     return this.#message
@@ -81,11 +87,23 @@ export class Waiting {
     return WAITING_BYTES + (this.#message?.length ?? 0)
   }
 
+  get hasParts(): boolean {
+    return this.#hasParts
+  }
+
+  /** Marks the reply as streamed, unless the window is 0. */
+  stream(windowBytes: number, nowMs: number): void {
+    this.windowBytes = windowBytes
+    this.heardMs = nowMs
+    this.reachedMs = nowMs
+  }
+
   sentTo({ node, session, epoch }: Attachment, nonce: number): void {
     this.node = node
     this.responder = session
     this.epoch = epoch
     this.nonce = nonce
+    this.isTicketKept = false
   }
 
   /** Adds the request to the load of its responder. */
@@ -97,11 +115,22 @@ export class Waiting {
     this.#sentMs = nowMs
   }
 
+  /** Adds a rebuilt stream to the load of its responder. Its latency is unknown. */
+  resume(record: ResponderRecord | undefined): void {
+    this.isRebuilt = false
+    this.#hasParts = true
+    this.#record = record
+    if (record === undefined) return
+    record.load.placedStreams++
+    record.load.streams++
+  }
+
   /** Records a part of the streamed reply. The time until the first one is the latency. */
   gotPart(nowMs: number): void {
-    const record = this.#record
-    if (this.#hasParts || record === undefined) return
+    if (this.#hasParts) return
     this.#hasParts = true
+    const record = this.#record
+    if (record === undefined) return
     record.load.answered(nowMs - this.#sentMs, nowMs, true)
     record.load.streams++
     record.time(nowMs - this.#sentMs)
@@ -250,6 +279,10 @@ export class WaitingRequests {
   /** Sessions that wait for replies, or did until recently. */
   requesters(): Iterable<number> {
     return this.#requesters.keys()
+  }
+
+  countOf(requester: number): number {
+    return this.#requesters.get(requester)?.requests.size ?? 0
   }
 
   of(requester: number): [request: number, waiting: Waiting][] {
