@@ -463,7 +463,7 @@ export class Client implements AsyncDisposable {
    * ends it. `timeoutMs` limits the wait for each chunk.
    *
    * The loop ends only when the stream is complete. Otherwise it throws like `request`, after the chunks that came
-   * before the error: `Connection` if the responder or a node between was lost.
+   * before the error: `Connection` if the responder was lost. A stream outlasts the death of either client's node.
    */
   requestStream<Answer = Body, Given = unknown>(
     topic: string | Topic<Body, Given, Answer, Body, 'streamed-call'>,
