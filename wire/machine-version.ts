@@ -22,4 +22,6 @@ export const MACHINE_VERSION = 11
 export const featureVersions = {
   /** The attribute `deadlineMs` of a store's writes. The SDK leaves it out until then. */
   writeDeadlines: 11,
+  /** The patterns `#key:STREAM/PATTERN` of the permission `read`. */
+  keyPatterns: 11,
 } as const satisfies Record<string, number>

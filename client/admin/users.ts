@@ -4,8 +4,10 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/queries.ts'
 import { isObject } from '../../wire/guards.ts'
+import { featureVersions } from '../../wire/machine-version.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type AccessKey, accessKeyProblem, loginNameProblem } from '../../wire/model/permissions/credentials.ts'
+import { isKeyPattern } from '../../wire/model/permissions/patterns.ts'
 import {
   type DeniedPatterns,
   patternPermissions,
@@ -51,7 +53,8 @@ export interface UserChanges {
   readonly trust?: Readonly<Record<string, true | null>> | undefined
   /**
    * The user's permissions. Each one that is named here is replaced. An empty list or `false` removes it. A pattern may
-   * have placeholders, such as `inbox.{{sub}}.#`.
+   * have placeholders, such as `inbox.{{sub}}.#`. A pattern of `read` such as `#key:carts/{{sub}}` allows reading only
+   * the matching keys of one stream or store.
    */
   readonly rights?: UserRights | undefined
   /**
@@ -137,6 +140,7 @@ export async function setUser(
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = rejectUnknown('setUser', options)
   await preventLockout(session, changes, signal)
+  await untilPermissionsApply(session, [changes ?? {}], settings.publishTimeoutMs, signal)
   const scram = changes?.scram ?? (typeof password === 'string' ? await ownScram(session, user, signal) : undefined)
   const hash = (what: 'hashPassword' | 'scramVerifiers' | 'digestToken', secret: string | null) =>
     secret === null ? null : session.queries.ask(what, { secret }, { signal })
@@ -154,6 +158,17 @@ export async function setUser(
     ...(denied !== undefined && { denied: defined(denied) }),
     ...(quotas !== undefined && { quotas: defined(quotas) }),
   })
+}
+
+/** Waits until the cluster's machine version knows all patterns of these users. */
+export async function untilPermissionsApply(
+  { machineVersion }: Session,
+  users: readonly Pick<UserChanges, 'rights' | 'denied'>[],
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (users.some(({ rights, denied }) => rights?.read?.some(isKeyPattern) || denied?.read?.some(isKeyPattern)))
+    await machineVersion.until(featureVersions.keyPatterns, 'permissions for keys', timeoutMs, signal)
 }
 
 /** True if the client acts as this user, and the user has SCRAM. */

@@ -20,6 +20,10 @@ import type { ReadSettings, Start } from './read-options.ts'
 
 /** The pause before a reader repeats a query that has failed with a retryable error, milliseconds. */
 const RETRY_MS = 250
+/** Lengthens the polls of a reader of one key, since a node may have many thousands of them, and most are idle. */
+const KEY_WAIT_MS = 25_000
+/** A reader's polls are short at first, since the node keeps the last poll of a reader that has ended. */
+const SHORT_POLLS_MS = 1_000
 /** Multiplies `requestTimeoutMs` for reads of an offloaded stream, since downloads from the bucket may be queued. */
 const BUCKET_TIMEOUT_FACTOR = 6
 /**
@@ -50,6 +54,7 @@ export class PageSource {
   readonly #settings: Settings
   readonly #read: ReadSettings
   readonly #signal: AbortSignal
+  readonly #createdMs: number
   /**
    * Used only when reading a single key. Each message links to the key's previous message, and one query follows only a
    * limited number of these links. So the key's history is read in chunks. This stack holds the end offsets of the
@@ -70,13 +75,18 @@ export class PageSource {
     this.#settings = settings
     this.#read = read
     this.#signal = signal
+    this.#createdMs = session.clock.now()
+  }
+
+  /** With its key, a reader that may read only this key gets the stream's offsets too. */
+  #info(more?: QueryRequest<'stream'>): Promise<StreamInfo> {
+    return this.#query('stream', { consistent: true, countWaitMs: 0, ...defined({ key: this.#read.key }), ...more })
   }
 
   async open(): Promise<Opening> {
     const { start, follow } = this.#read
     const { settles } = this.#session
-    const query = { consistent: true, countWaitMs: 0, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
-    const info = await this.#query('stream', query)
+    const info = await this.#info(start.kind === 'time' ? { timeMs: start.timeMs } : {})
     const { identity, partitions } = info
     this.#isOffloaded = info.offloadedBytes !== undefined
     const { idPrefix } = settles
@@ -128,7 +138,7 @@ export class PageSource {
    * Returns a page that reports the affected ranges, or undefined if there are none. Later reads then succeed.
    */
   async #passDeletions(opening: Opening, offsets: readonly number[]): Promise<ReaderPage | undefined> {
-    const info = await this.#query('stream', { consistent: true, countWaitMs: 0 })
+    const info = await this.#info()
     if (info.identity !== opening.identity || !keepsLatestOnly(info)) return undefined
     const rangesBelow = (ends: readonly number[]) =>
       offsets.flatMap((offset, number): OffsetRange[] => {
@@ -162,16 +172,18 @@ export class PageSource {
     offsets: readonly number[],
     keyEnd?: number,
   ): Promise<StreamPage> {
-    const { key, prefix } = this.#read
-    const waitMs = Math.floor(this.#settings.requestTimeoutMs / 2)
+    const { key, prefix, follow } = this.#read
+    const isLong = key !== undefined && follow && this.#session.clock.now() - this.#createdMs >= SHORT_POLLS_MS
+    const extraMs = isLong ? KEY_WAIT_MS : 0
+    const waitMs = extraMs + Math.floor(this.#settings.requestTimeoutMs / 2)
     const bytesMax = this.#pageBytes
     this.#pageBytes = bytesMax && bytesMax * PAGE_GROWTH <= GROWING_BYTES_MAX ? bytesMax * PAGE_GROWTH : undefined
     const optional = defined({ ends, snapshotAt, deletionsFrom, key, prefix, keyEnd, bytesMax })
     const cursor = { identity, offsets, waitMs, ...optional }
-    const page = await this.#query('readStream', { cursor }).catch((error: MeshError) => {
+    const page = await this.#query('readStream', { cursor }, extraMs).catch((error: MeshError) => {
       // The node may be so far behind that it does not know the stream yet, so repeat the read as a linearizable one.
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error
-      return this.#query('readStream', { cursor, consistent: true })
+      return this.#query('readStream', { cursor, consistent: true }, extraMs)
     })
     if (this.#session.settles.idPrefix === idPrefix) return page
     throw new MeshError('Precondition', `the stream '${this.#name}' is now that of another cluster`)
@@ -181,14 +193,14 @@ export class PageSource {
    * Sends a query, and retries it after retryable errors. A reader with `follow` retries through any outage. Other
    * readers fail after `requestTimeoutMs`, or later if they may be waiting for the bucket.
    */
-  async #query<Kind extends QueryKind>(what: Kind, query: QueryRequest<Kind>): Promise<QueryAnswer<Kind>> {
+  async #query<Kind extends QueryKind>(what: Kind, query: QueryRequest<Kind>, extraMs = 0): Promise<QueryAnswer<Kind>> {
     const { queries, clock } = this.#session
     const signal = this.#signal
     const timeoutMs = this.#settings.requestTimeoutMs * (this.#isOffloaded ? BUCKET_TIMEOUT_FACTOR : 1)
     const deadlineMs = this.#read.follow ? Number.POSITIVE_INFINITY : clock.now() + timeoutMs
     for (;;) {
       try {
-        return await queries.ask(what, { name: this.#name, ...query }, { signal })
+        return await queries.ask(what, { name: this.#name, ...query }, { signal, extraMs })
       } catch (error) {
         if (!(error instanceof MeshError && error.retryable) || clock.now() >= deadlineMs) throw error
       }

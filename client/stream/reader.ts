@@ -25,6 +25,10 @@ export interface StreamReader<T = Body> extends AsyncIterableIterator<StreamMess
    * Resolves with the position after the last message that the reader has returned, or with its start position if it
    * has returned none. With `from: 'new'`, the reader gets every message that is published after this call has
    * resolved.
+   *
+   * While the loop waits, the position also advances past the messages that the reader skips, such as those of other
+   * keys. So save this position when the reader of a quiet key ends: that of its last message may be behind the
+   * retention, which counts as a gap.
    */
   position(): Promise<string>
 }

@@ -1,13 +1,14 @@
 /** The handle of a store: a stream with the retention 'latest', used by key. The handle itself has no state. */
 
 import { MeshError } from '../../wire/errors.ts'
+import type { QueryRequest } from '../../wire/frames/queries.ts'
 import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
 import { notAStoreText, type StoredValue, type StoreKeys } from '../../wire/model/stream.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { endable, type WithEnd } from '../base/endable-iterator.ts'
 import { flag } from '../base/option-values.ts'
-import { isOptions, rejectUnknown } from '../base/options.ts'
+import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import type { Body } from '../message/message.ts'
@@ -242,7 +243,7 @@ export class Store<T = Body, Given = T> {
       key: isOptions(keys) ? undefined : keys,
       signal: withEnd(signal),
     })
-    await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
+    await this.#stats({ consistent: true, ...defined({ key: read.key }) }, read.signal).catch((error: MeshError) => {
       // This query only checks that the name belongs to a store, since the stream reader below accepts any stream.
       // Other errors, such as an outage, are left to the reader.
       if (error.code === 'Precondition' || error.code === 'Validation') throw error
@@ -263,8 +264,11 @@ export class Store<T = Body, Given = T> {
   /** Returns the size and the limits of the store. */
   async stats(options: StatsOptions = {}): Promise<StoreStats> {
     rejectUnknown('stats', options, STATS_OPTIONS)
-    const consistent = flag('consistent', options.consistent, false)
-    const { keys = 0, maxKeys = 0, maxBytes, partitions } = await this.#calls.info({ consistent }, options.signal)
+    return await this.#stats({ consistent: flag('consistent', options.consistent, false) }, options.signal)
+  }
+
+  async #stats(query: QueryRequest<'stream'>, signal: AbortSignal | undefined): Promise<StoreStats> {
+    const { keys = 0, maxKeys = 0, maxBytes, partitions } = await this.#calls.info(query, signal)
     if (maxBytes === undefined) throw new MeshError('Precondition', notAStoreText(this.name))
     return { store: this.name, keys, bytes: partitions[0]!.bytes, maxKeys, maxBytes }
   }

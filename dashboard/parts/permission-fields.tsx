@@ -38,7 +38,9 @@ export function PermissionFields({ rights }: { readonly rights: UserRights }) {
       <p class="quiet">
         Separate several names with spaces. <code>*</code> stands for one word, <code>#</code> for any number, and{' '}
         <code>shop-*</code> for every name with that prefix. After the first word, <code>{'{{user}}'}</code> stands for
-        the user's name, and a word such as <code>{'{{sub}}'}</code> for that claim of the token or certificate.
+        the user's name, and a word such as <code>{'{{sub}}'}</code> for that claim of the token or certificate. In{' '}
+        <b>read</b>, <code>{'#key:carts/{{sub}}'}</code> allows only the matching keys of the stream or store{' '}
+        <code>carts</code>.
       </p>
       {Object.entries(patterns).map(([permission, text]) => (
         <PatternField key={permission} name={permission} value={rights[permission as Permission]}>

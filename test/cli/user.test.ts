@@ -153,6 +153,35 @@ it('meshmq user warns of no lost connection when the change ends its own login',
   expect(await run(renewed.stdout.trim(), 'rm', 'ann', '--yes')).toMatchObject({ code: 0, stderr: '' })
 })
 
+it('meshmq user allows, explains and denies keys', async () => {
+  await mesh('store', 'declare', 'carts')
+  await mesh('store', 'set', 'carts', 'page', 'two hats')
+  const token = (
+    await mesh('user', 'add', 'page', '--new-token', 'main', '--read', '#key:carts/{{user}}')
+  ).stdout.trim()
+  const own = await runCli(['store', 'get', 'carts', 'page'], { environment: { ...environment, MESHMQ_TOKEN: token } })
+  expect(own).toMatchObject({ code: 0, stdout: 'two hats\n' })
+  const can = async (...more: string[]) => {
+    const { code, stdout } = await mesh('user', 'can', 'page', 'read', 'carts', ...more)
+    return `${code} ${stdout.trim()}`
+  }
+  expect([await can('--key', 'page'), await can('--key', 'bob'), await can()]).toEqual([
+    "0 yes: the pattern '#key:carts/page' of 'read' matches the key 'page' of 'carts'",
+    "1 no: the user 'page' lacks the right 'read' for the key 'bob' of 'carts'",
+    "1 no: the user 'page' lacks the right 'read' for 'carts'; to ask about one of its keys, add --key",
+  ])
+  expect(await mesh('user', 'deny', 'page', '--read', 'carts')).toMatchObject({ code: 0, stderr: '' })
+  expect(await can('--key', 'page')).toMatch('1 no')
+  await mesh('user', 'allow', 'page', '--read', 'carts')
+  expect((await mesh('user', 'deny', 'page', '--read', '#key:carts/bob')).stderr).toMatch('only key by key')
+  expect([await can('--key', 'page'), await can('--key', 'bob'), await can()]).toEqual([
+    "0 yes: the pattern 'carts' of 'read' matches the key 'page' of 'carts'",
+    "1 no: the denied pattern '#key:carts/bob' of 'read' matches the key 'bob' of 'carts'",
+    "1 no: the denied pattern '#key:carts/bob' of 'read' matches 'carts'",
+  ])
+  await mesh('user', 'rm', 'page', '--yes')
+})
+
 it('meshmq user can names the pattern that decides, also after a part of queues is denied', async () => {
   await mesh('user', 'add', 'reports', '--new-token', 'main', '--read', 'shop.#', '--queues', 'reports-*')
   await mesh('user', 'deny', 'reports', '--write', 'reports-final')

@@ -259,6 +259,8 @@ export interface FlowFields extends Max, Paging {
 }
 
 export interface StreamFields {
+  /** The key that the client is going to read. If it may read only single keys, the answer has little but offsets. */
+  readonly key?: string
   /**
    * How long the node may take to count the keys of compacted streams. With 0 it does not count them. The default and
    * the maximum are three seconds.

@@ -8,7 +8,7 @@ import { decodeName, encodeName } from './name-escape.ts'
 import { DEAD_LETTERS } from './names.ts'
 import { WRAPPED_PASSWORD_HASH } from './permissions/credentials.ts'
 import { isAllowed, isAllowedForSome, type Need } from './permissions/decisions.ts'
-import { hasKind, overlaps, splitKind } from './permissions/patterns.ts'
+import { hasKind, isKeyPattern, overlaps, splitKind } from './permissions/patterns.ts'
 import { type DeniedPatterns, finePermissions, type Permissions } from './permissions/types.ts'
 
 /** The virtual host that always exists. Its names have no prefix. */
@@ -160,7 +160,9 @@ export function mayUseHost(user: Permissions, prefix: string): boolean {
  */
 export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): boolean {
   const { publish = [], subscribe = [] } = rights
-  const ofQueues = (['queues', ...finePermissions] as const).flatMap((permission) => rights[permission] ?? [])
+  const ofQueues = (['queues', ...finePermissions] as const)
+    .flatMap((permission) => rights[permission] ?? [])
+    .filter((pattern) => !isKeyPattern(pattern))
   const isInHost = (pattern: string) => prefixIn(splitKind(pattern)[1], prefixes) !== undefined
   return ofQueues.length > 0 && [ofQueues, publish, subscribe].every((patterns) => patterns.every(isInHost))
 }

@@ -18,7 +18,7 @@ import { defined } from '../../base/options.ts'
 import { untilSettingsApply } from '../../queue/setting-checks.ts'
 import { checkCron } from '../../schedule/check-cron.ts'
 import type { Session } from '../../session.ts'
-import { preventLockout } from '../users.ts'
+import { preventLockout, untilPermissionsApply } from '../users.ts'
 import { withClosedHosts } from './closed-hosts.ts'
 import {
   type Definitions,
@@ -111,6 +111,7 @@ async function prepare(
   if (first !== undefined) await preventLockout(session, withTrustMap(first), signal)
   const names = [...(given.queues ?? []), ...(given.settings ?? [])].flatMap((each) => Object.keys(each.settings ?? {}))
   await untilSettingsApply(session, [...new Set(names)], settings.publishTimeoutMs, signal)
+  await untilPermissionsApply(session, given.users ?? [], settings.publishTimeoutMs, signal)
   // A plain import does without a dry run or a plan if the user lacks the permission.
   const optionalUnless = (isNeeded: boolean | undefined) => (error: unknown) => {
     if (!isNeeded && error instanceof MeshError && error.code === 'Forbidden') return undefined

@@ -2,7 +2,7 @@
 
 import type { UserInfo } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { rejectProblem } from '../../../wire/model/name-checks.ts'
+import { checkStreamName, checkText, rejectProblem } from '../../../wire/model/name-checks.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import {
   closedSource,
@@ -13,6 +13,8 @@ import {
   type Need,
   type StreamNames,
 } from '../../../wire/model/permissions/decisions.ts'
+import { decidingKeyPattern, hasKeyPatterns, keyRefusalText, mayReadKey } from '../../../wire/model/permissions/keys.ts'
+import { isKeyPattern } from '../../../wire/model/permissions/patterns.ts'
 import { claimsIn, resolvePermissions } from '../../../wire/model/permissions/placeholders.ts'
 import { placeholdersOf } from '../../../wire/model/permissions/principal.ts'
 import { missingPermission, refusalText } from '../../../wire/model/permissions/refusals.ts'
@@ -87,13 +89,17 @@ export function explain(
     return has(([action, 'manage', 'admin'] as const).find((each) => user.rights[each])!)
   }
   if (subject === undefined) throw new MeshError('Validation', `name the topic or queue for which to check '${action}'`)
+  if (isKeyPattern(subject)) throw new MeshError('Validation', 'to ask about a key, name its stream and add --key KEY')
   rejectProblem(patternProblem(subject))
   if (action === 'delete' && user.rights.manage) return has('manage')
   // The permission `write` on a stream also allows publishing to the topic with the same name.
   const isOwnTopic = action === 'publish' && kind === 'stream'
   const need: Need = isOwnTopic ? 'publishTo stream' : kind === undefined ? action : `${action} ${kind}`
   const found = decidingPattern(user, need, subject, streams)
-  if (found === undefined) return { isAllowed: false, reason: missingPermission(user.user, action, subject) }
+  if (found === undefined) {
+    const hint = action === 'read' && hasKeyPatterns(user, subject) ? '; to ask about one of its keys, add --key' : ''
+    return { isAllowed: false, reason: missingPermission(user.user, action, subject) + hint }
+  }
   const named = { ...user, name: user.user }
   const closed = found.isDenied ? undefined : closedSource(named, need, subject, streams)
   if (closed !== undefined)
@@ -104,4 +110,23 @@ export function explain(
     ? ", but only for appends unless the stream is another user's and is bound to its name"
     : ''
   return { isAllowed: !found.isDenied, reason: reason + condition, ...found }
+}
+
+/** Like `explain`, for one key of a stream or store. */
+export function explainKey(
+  user: UserInfo,
+  action: Action,
+  stream: string | undefined,
+  key: string,
+  streams: StreamNames,
+): Decision {
+  if (action !== 'read' || stream === undefined)
+    throw new MeshError('Validation', "--key needs the permission 'read', and the name of a stream or store")
+  checkStreamName(stream)
+  const found = decidingKeyPattern(user, stream, checkText('key', key))
+  const isAllowed = mayReadKey(user, stream, key, streams)
+  if (!isAllowed && !found?.isDenied)
+    return { isAllowed, reason: keyRefusalText(user.user, user, stream, key, streams) }
+  const pattern = `the ${isAllowed ? '' : 'denied '}pattern '${found!.pattern}' of '${found!.permission}'`
+  return { isAllowed, reason: `${pattern} matches the key '${key}' of '${stream}'`, ...found }
 }

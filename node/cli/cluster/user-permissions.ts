@@ -9,7 +9,7 @@ import {
   isAllowed,
   sharedSourceOf,
 } from '../../../wire/model/permissions/decisions.ts'
-import { sharesNames } from '../../../wire/model/permissions/patterns.ts'
+import { isKeyPattern, sharesNames, splitKeyPattern } from '../../../wire/model/permissions/patterns.ts'
 import { forAnyValue, includesForEachValue } from '../../../wire/model/permissions/placeholders.ts'
 import {
   finePermissions,
@@ -72,6 +72,9 @@ export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
       notes.push(`'${user.user}' had no permission '${permission}' for '${pattern}'`)
     }
     const exceptions = patterns.filter((each) => isGiven([...left, ...others], each))
+    for (const stream of new Set(exceptions.filter(isKeyPattern).map((each) => splitKeyPattern(each)[0]))) {
+      if (isAllowed(user, 'read stream', stream)) notes.push(`'${user.user}' can now read '${stream}' only key by key`)
+    }
     return { allowed: left, denied: [...new Set([...denied, ...exceptions])] }
   })
   for (const permission of Object.keys(requested).filter(isPlainPermission)) {

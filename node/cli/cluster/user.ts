@@ -28,7 +28,7 @@ import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readNewPassword } from '../io/password-prompt.ts'
 import { parseSize } from '../io/size.ts'
-import { canActions, canKinds, explain, withClaims } from './user-can.ts'
+import { canActions, canKinds, explain, explainKey, withClaims } from './user-can.ts'
 import { allow, deny } from './user-permissions.ts'
 import { checkDroppedRules, type TrustOptions, trustChangesOf } from './user-trust.ts'
 
@@ -92,7 +92,7 @@ const texts: Readonly<Record<PatternRight, string>> = {
   subscribe: 'bind queues to topics that match; repeatable',
   respond: 'respond to requests on topics that match; repeatable',
   queues: 'read, write and configure together, but without deleting; repeatable',
-  read: 'consume and read queues, streams, groups and keys that match; repeatable',
+  read: 'consume and read queues, streams, groups and keys that match, or with #key:STREAM/PATTERN some keys of one stream or store; repeatable',
   write: 'send and append to queues, streams, exchanges and keys that match; repeatable',
   configure: 'create, change, bind, purge and delete what matches; repeatable',
 }
@@ -135,6 +135,7 @@ export function addUserCommands(program: Command): void {
     .addOption(
       new Option('--kind <kind>', "also apply the patterns for this kind, which Kafka's ACLs create").choices(canKinds),
     )
+    .option('--key <key>', 'ask about reading only this key of the stream or store')
     .option('--claim <name=value>', "a claim of the token, for the user's placeholders; repeatable", collect)
     .option('--json', 'print a JSON object')
     .addHelpText('after', example('meshmq user can reports read shop.orders'))
@@ -342,6 +343,7 @@ async function explainPermission(
   subject: string | undefined,
   options: SessionOptions & {
     readonly kind?: (typeof canKinds)[number]
+    readonly key?: string
     readonly claim?: readonly string[]
     readonly json?: boolean
   },
@@ -352,10 +354,12 @@ async function explainPermission(
     const isStream = subject !== undefined && (await client.admin.streams()).some(({ stream }) => stream === subject)
     const queues = subject === undefined || isStream ? [] : await client.admin.queues()
     const group = queues.find(({ queue }) => queue === subject)?.group
-    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), {
+    const names = {
       isStreamOrGroup: () => isStream || group !== undefined,
-      sourceOf: (name) => group ?? sharedSourceOf(name),
-    })
+      sourceOf: (name: string) => group ?? sharedSourceOf(name),
+    }
+    if (options.key !== undefined) return explainKey(user, action, subject, options.key, names)
+    return explain(user, action, subject, options.kind ?? (isStream ? 'stream' : undefined), names)
   })
   await (options.json ? printJson(decision) : printLine(`${decision.isAllowed ? 'yes' : 'no'}: ${decision.reason}`))
   if (!decision.isAllowed) process.exitCode = 1

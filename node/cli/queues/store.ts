@@ -62,6 +62,7 @@ export function addStoreCommands(program: Command): void {
   addSessionOptions(keys.option('--json', 'print a JSON array')).action(listKeys)
   const watch = named('watch', 'print the values, and then their changes', 'settings')
     .argument('[prefix]', 'only keys that begin with this')
+    .option('--key <key>', 'only this key')
     .option('--json', 'one JSON object a line: key, revision, deleted, value')
   addSessionOptions(watch).action(watchKeys)
   const remove = named('rm', 'delete a store with all its keys', 'settings').option(
@@ -116,10 +117,17 @@ async function listKeys(name: string, prefix: string | undefined, options: Flags
   for (const key of keys) await printLine(key)
 }
 
-function watchKeys(name: string, prefix: string | undefined, options: Flags): Promise<void> {
+function watchKeys(
+  name: string,
+  prefix: string | undefined,
+  options: Flags & { readonly key?: string },
+): Promise<void> {
+  if (prefix !== undefined && options.key !== undefined)
+    throw new MeshError('Validation', 'give either a prefix or --key')
+  const keys = options.key ?? { prefix: prefix ?? '' }
   return withStoppableClient(options, async (client, signal) => {
     const onCurrent = () => printHint('there are no more values; waiting for changes')
-    for await (const change of client.store(name).watch({ prefix: prefix ?? '' }, { signal, onCurrent })) {
+    for await (const change of client.store(name).watch(keys, { signal, onCurrent })) {
       const text = change.deleted ? `deleted ${change.key}` : `set ${change.key} ${describeBody(change.value)}`
       await (options.json ? printJson(change) : printLine(text))
     }

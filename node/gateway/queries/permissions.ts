@@ -7,6 +7,7 @@ import type { JobRow } from '../../../wire/model/job.ts'
 import type { ClusterStatus } from '../../../wire/model/management/cluster-status.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { Need } from '../../../wire/model/permissions/decisions.ts'
+import { hasKeyPatterns, keyRefusalText, mayReadKey } from '../../../wire/model/permissions/keys.ts'
 import { hasClaims, ownDedupId, placeholdersOf } from '../../../wire/model/permissions/principal.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions/refusals.ts'
 import type { MessageRef } from '../../../wire/model/queued-message.ts'
@@ -107,6 +108,16 @@ export class QueryPermissions {
 
   seesStream(stream: string): boolean {
     return this.session.may('observe') || this.session.may('read stream', stream)
+  }
+
+  /** Throws unless the user may read this key of the stream or store, or all of it if there is no key. */
+  requireKey(stream: string, key: string | undefined): void {
+    const { session } = this
+    const { users } = this.#machine
+    const user = session.user.kind === 'user' ? users.permissionsOf(session.principal) : undefined
+    if (key === undefined || user === undefined || !hasKeyPatterns(user, stream)) session.require('read stream', stream)
+    else if (!mayReadKey(user, stream, key, users))
+      throw new MeshError('Forbidden', keyRefusalText(session.principal, user, stream, key, users))
   }
 
   seesOffsets(group: string, stream: string): boolean {

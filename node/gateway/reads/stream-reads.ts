@@ -40,8 +40,10 @@ import {
 } from './partition-reader.ts'
 import { SMALL_VALUE_BYTES_MAX, StoreValues } from './store-values.ts'
 
-/** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
+/** The longest wait of a long poll, so that the query of a reader that has ended is released soon. */
 const WAIT_MS_MAX = 5_000
+/** The same for a reader of one key. A node may have many thousands of them, and most are idle. */
+const KEY_WAIT_MS_MAX = 30_000
 /** The most partitions that are searched concurrently for a timestamp, in a stream with offloaded segments. */
 const SEARCHES_MAX = 16
 /** The nodes' estimates of the cluster's clock differ a little, and none may hide a value that the leader still has. */
@@ -98,9 +100,10 @@ export class StreamReads {
 
   /**
    * Calls `done` as soon as a read would return a result or an error, and after the cursor's `waitMs` at the latest.
-   * `done` gets a cursor that is advanced past the messages that this reader skips.
+   * `done` gets a cursor that is advanced past the messages that this reader skips. If the reader waits for messages,
+   * returns a function that ends the wait. It may be called only before `done` is.
    */
-  whenReadable(name: string, cursor: StreamCursor, done: (unseen: StreamCursor) => void): void {
+  whenReadable(name: string, cursor: StreamCursor, done: (unseen: StreamCursor) => void): (() => void) | undefined {
     let unseen = cursor
     const isReadable = () => {
       const plan = this.#machine.streams.planRead(name, unseen, 1, 1)
@@ -113,7 +116,7 @@ export class StreamReads {
     }
     if (isReadable()) {
       const download = this.#download(name, unseen)
-      if (download === undefined) return done(unseen)
+      if (download === undefined) return void done(unseen)
       return void within(this.#options.clock, Math.min(cursor.waitMs, WAIT_MS_MAX), download).then(() => done(unseen))
     }
     const end = (isOver: boolean) => {
@@ -125,9 +128,11 @@ export class StreamReads {
       unwatch()
       done(unseen)
     }
-    const cancel = this.#options.clock.setTimer(Math.min(cursor.waitMs, WAIT_MS_MAX), () => end(true))
+    const waitMs = Math.min(cursor.waitMs, cursor.key === undefined ? WAIT_MS_MAX : KEY_WAIT_MS_MAX)
+    const cancel = this.#options.clock.setTimer(waitMs, () => end(true))
     const keyWait = this.#keyWatch.add(name, cursor, end)
     const unwatch = keyWait?.cancel ?? this.#reader.watch(name, end)
+    return () => end(true)
   }
 
   async read(name: string, cursor: StreamCursor): Promise<CursorPage> {
@@ -141,6 +146,8 @@ export class StreamReads {
     const page = await this.#reader.readPlanned(name, () => this.#plan(name, cursor), bytesMaxOf(cursor))
     const { offsets, gap = page.lost, searched, ranges } = page.plan
     if (gap !== undefined) return { ...gapAt(offsets, gap), ...(page.isLossAccepted && { isLossAccepted: true }) }
+    // The kind of the stream has changed during the read, so the page has the messages of other keys too.
+    if (searched === undefined && key !== undefined) return await this.read(name, cursor)
     if (searched === undefined) return pageOf(offsets, page)
     if (page.messages.length < ranges.length) return { ...pageOf(offsets, page), isAtEnd: false }
     return { ...pageOf(offsets, page, searched), isAtEnd: searched.isAtEnd }

@@ -493,6 +493,8 @@ const firstVersions = {
   announcesReports: 10,
   /** Permissions may have placeholders, and a session's user may be a principal with claims. */
   hasPlaceholders: 10,
+  /** The permission `read` may have patterns for the keys of a stream or store. */
+  hasKeyPatterns: 11,
   /** A user can have quotas for each of its identities. */
   hasIdentityQuotas: 10,
   /** All that a principal with claims causes counts toward its share of the quotas, and its keys share one turn. */

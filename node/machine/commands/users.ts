@@ -160,10 +160,10 @@ function readChanges(state: State, fields: Fields): Changes | string {
     firstProblem(accessKeys, accessKeyProblem) ??
     firstProblem(trust, (rule, change) => trustProblem(rule, change, !rules.hasAuthorityClaims)) ??
     firstProblem(rights, (name, value) =>
-      permissionProblem(name, value, rules.hasFinePermissions, rules.hasPlaceholders),
+      permissionProblem(name, value, rules.hasFinePermissions, rules.hasPlaceholders, rules.hasKeyPatterns),
     ) ??
     firstProblem(denied, (name, value) =>
-      deniedProblem(name, value, rules.hasFinePermissions, rules.hasPlaceholders),
+      deniedProblem(name, value, rules.hasFinePermissions, rules.hasPlaceholders, rules.hasKeyPatterns),
     ) ??
     firstProblem(quotas, (name, value) => quotaProblem(name, value, knownQuotas))
   return problem ?? { password, scram, tokens: digests, accessKeys, trust, rights, denied, quotas, metadata }

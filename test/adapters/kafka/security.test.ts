@@ -91,6 +91,13 @@ describe('ACLs', () => {
     })
   }
 
+  it('show no granted key, and a denied key as a denial of its topic that they cannot remove', async () => {
+    await root.admin.setUser(user, { rights: { read: ['#key:notices/#'] }, denied: { read: ['#key:carts/bob'] } })
+    expect(await described()).toEqual(['TOPIC carts -READ'])
+    await (await adminOf('root', 'master')).deleteAcls({ filters: [filterOf()] }).catch(() => {})
+    expect((await current()).denied).toEqual({ read: ['#key:carts/bob'] })
+  })
+
   it('of a producer and a consumer grant their topics and groups, and nothing else of these names', async () => {
     await root.admin.setUser(user, { tokens: { main: token() } })
     const [other, queue] = [newName(), `${user}-queue`]

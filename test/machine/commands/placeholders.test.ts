@@ -114,6 +114,16 @@ it('keeps a pattern of machine version 9 literal until it is set again', () => {
   expect(permissions(ANN).rights).toEqual({ publish: ['a.ann'] })
 })
 
+it('takes patterns for keys only from machine version 11 on', () => {
+  start(10)
+  const read = ['#key:notices/{{sub}}.#']
+  const both = () => [set({ rights: { read } }), set({ denied: { read } })]
+  expect(both()).toEqual(['Validation', 'Validation'])
+  world.machine.raise(11)
+  world.apply()
+  expect(both()).toEqual(['ok', 'ok'])
+})
+
 it('takes back a pattern that the upgrade has escaped beyond the longest name', () => {
   start(9)
   const longest = '{{'.padEnd(limits.nameBytesMax, 'x')

@@ -38,9 +38,12 @@ export function isPermission(permission: string, value: unknown, machineVersion:
     return false
   return value.every((each) => {
     if (typeof each !== 'string') return false
-    const names = isFine
-      ? each.replace(permission === 'configure' ? /^#(stream|group|new-stream):/ : /^#(stream|group):/, '')
-      : each
+    const isForKeys = machineVersion >= 11 && permission === 'read' && each.startsWith('#key:')
+    const names = isForKeys
+      ? each.replace(/^#key:\w+\//, '')
+      : isFine
+        ? each.replace(permission === 'configure' ? /^#(stream|group|new-stream):/ : /^#(stream|group):/, '')
+        : each
     return patternProblem(machineVersion >= 6 ? names.replace(/(?<=\w)\*$/, '') : names) === undefined
   })
 }

@@ -51,13 +51,20 @@ function patternsOf(
   lists: DeniedPatterns | undefined,
   names: readonly PatternRight[],
   kinds: readonly string[],
+  areDenied = false,
 ): string[] {
   return names
     .flatMap((name) => lists?.[name] ?? [])
+    .map((pattern) => (areDenied ? pattern.replace(/^#key:(\w+)\/.*/, '#stream:$1') : pattern))
     .flatMap((pattern) => {
       const [, kind, rest] = /^#([\w-]+):(.*)/.exec(pattern) ?? []
       return kind === undefined ? pattern : kinds.includes(kind) ? rest! : []
     })
+}
+
+/** A denied key closes its stream. */
+function deniedOf(denied: DeniedPatterns | undefined, names: readonly PatternRight[], kinds: readonly string[]) {
+  return patternsOf(denied, names, kinds, true)
 }
 
 function isGranted(
@@ -73,7 +80,7 @@ function isGranted(
   const mayBeStream = /[*#]/.test(subject) || model.streamNamed(subject) || model.queueNamed(subject)?.group
   return (
     isCovered(patternsOf(user?.rights, granting, subject.startsWith('meshmq.') ? [] : kinds), subject) &&
-    !isDenied(patternsOf(user?.denied, denying, kind === undefined && mayBeStream ? ['stream'] : kinds), subject)
+    !isDenied(deniedOf(user?.denied, denying, kind === undefined && mayBeStream ? ['stream'] : kinds), subject)
   )
 }
 
@@ -81,7 +88,7 @@ function isGranted(
 export function isStreamDenied(model: ModelState, who: Who, permission: FinePermission, name: string): boolean {
   const { denied } = userOf(model, who.user) ?? {}
   const isStream = model.machineVersion >= 7 && model.streamNamed(name) !== undefined
-  return isStream && isDenied(patternsOf(denied, [permission, 'queues'], ['stream']), name)
+  return isStream && isDenied(deniedOf(denied, [permission, 'queues'], ['stream']), name)
 }
 
 /** Whether a stream that is denied to the user feeds the shared queue, group or other stream, or did until its deletion. */
@@ -99,7 +106,7 @@ export function isFedByDenied(model: ModelState, who: Who, name: string): boolea
 /** Whether the user is denied `read` for a stream with this name, which need not exist. */
 function isNameDenied(model: ModelState, who: Who, name: string): boolean {
   const user = userOf(model, who.user)
-  return model.machineVersion >= 7 && isDenied(patternsOf(user?.denied ?? {}, ['read', 'queues'], ['stream']), name)
+  return model.machineVersion >= 7 && isDenied(deniedOf(user?.denied ?? {}, ['read', 'queues'], ['stream']), name)
 }
 
 /** Whether a queue, a group or the default dead-letter queue is closed to the user because of where its messages come from. */
@@ -111,7 +118,7 @@ function isSourceClosed(model: ModelState, who: Who, permission: string, name: s
   if (name === DEAD_LETTERS) {
     const isOwn = (pattern: string) => pattern.startsWith('meshmq.')
     const isNamed = isCovered(patternsOf(user.rights, [permission, 'queues'], []).filter(isOwn), name)
-    return !isNamed && !patternsOf(user.denied, [permission, 'queues'], ['stream']).every(isOwn)
+    return !isNamed && !deniedOf(user.denied, [permission, 'queues'], ['stream']).every(isOwn)
   }
   const { stream, reader } = model.queueNamed(name)?.group ?? {}
   if (stream === undefined) return false
@@ -185,7 +192,7 @@ export function mayPublishTo(model: ModelState, who: Who, name: string, kind?: O
 
 export function mayPublishToExchange(model: ModelState, who: Who, name: string): boolean {
   const { denied } = userOf(model, who.user) ?? {}
-  const isClosed = model.machineVersion >= 7 && isDenied(patternsOf(denied, ['write', 'queues'], []), name)
+  const isClosed = model.machineVersion >= 7 && isDenied(deniedOf(denied, ['write', 'queues'], []), name)
   return !isClosed && mayPublishTo(model, who, name)
 }
 
@@ -198,7 +205,7 @@ export function mayDelete(model: ModelState, who: Who, name: string, kind?: Obje
 export function isPolicymakerOf(model: ModelState, who: Who, virtualHost: string): boolean {
   const user = userOf(model, who.user)
   const names = virtualHost === '/' ? '#' : `${virtualHost}.*.#`
-  const denied = patternsOf(user?.denied, ['configure', 'queues'], ['stream']).filter(
+  const denied = deniedOf(user?.denied, ['configure', 'queues'], ['stream']).filter(
     (each) => each !== 'meshmq.dead-letters',
   )
   return (
@@ -211,7 +218,7 @@ export function isPolicymakerOf(model: ModelState, who: Who, virtualHost: string
 export function maySee(model: ModelState, who: Who, name: string, kind?: ObjectKind): boolean {
   const user = userOf(model, who.user)
   const creates = kind === 'stream' && isCovered(patternsOf(user?.rights, ['configure'], ['new-stream']), name)
-  const isClosed = isDenied(patternsOf(user?.denied, ['configure', 'queues'], ['stream']), name)
+  const isClosed = isDenied(deniedOf(user?.denied, ['configure', 'queues'], ['stream']), name)
   const rights = ['read', 'write', 'configure'] as const
   return (
     rights.some((permission) =>

@@ -5,9 +5,11 @@
 
 import { DEAD_LETTERS, VALUE_STORE } from '../names.ts'
 import {
+  asStreamPattern,
   covers,
   hasKind,
   includesPattern,
+  isKeyPattern,
   type ObjectKind,
   objectKinds,
   overlaps,
@@ -26,7 +28,7 @@ import {
 } from './types.ts'
 
 /** The names of the cluster's own queues and streams begin with this. */
-const CLUSTER_PREFIX = 'meshmq.'
+export const CLUSTER_PREFIX = 'meshmq.'
 
 /**
  * One way in which an action can be allowed. The user needs one of the permissions in `grantedBy` for the object's
@@ -331,7 +333,7 @@ function closedShared(
   const lists = ['queues', permission] as const
   const isOwn = (pattern: string) => pattern.startsWith(CLUSTER_PREFIX)
   const denial = findDenial(denied, lists, (pattern) =>
-    hasKind(pattern) ? source === 'queues' && splitKind(pattern)[0] === 'stream' : !isOwn(pattern),
+    hasKind(pattern) ? source === 'queues' && splitKind(asStreamPattern(pattern))[0] === 'stream' : !isOwn(pattern),
   )
   if (denial === undefined) return undefined
   return lists.some((list) => rights[list]?.some((each) => isOwn(each) && covers(each, name))) ? undefined : { denial }
@@ -423,12 +425,13 @@ export function decidingPattern(
 export function isAllowedForSome({ rights, denied }: Permissions, permission: PatternRight, pattern: string): boolean {
   const { grantedBy, deniedBy } = actions[permission][0]
   const any = (lists: readonly PatternRight[], of: DeniedPatterns | undefined, test: typeof includesPattern) =>
-    lists.some((list) => of?.[list]?.some((each) => test(each, pattern)))
+    lists.some((list) => of?.[list]?.some((each) => !isKeyPattern(each) && test(each, pattern)))
   return any(grantedBy, rights, sharesNames) && !any(deniedBy, denied, includesPattern)
 }
 
 function grants(pattern: string, check: Check, subject: string | undefined): boolean {
-  if (subject === undefined || pattern === '#') return true
+  if (subject === undefined) return !isKeyPattern(pattern)
+  if (pattern === '#') return true
   if (!hasKind(pattern)) return covers(pattern, subject)
   const [kind, names] = splitKind(pattern)
   // A pattern such as `#stream:shop-*`, which names a kind of object, never grants access to the cluster's internal
@@ -443,7 +446,8 @@ function grants(pattern: string, check: Check, subject: string | undefined): boo
 function denies(pattern: string, check: Check, subject: string | undefined): boolean {
   if (subject === undefined) return false
   if (!hasKind(pattern)) return overlaps(pattern, subject)
-  const [kind, names] = splitKind(pattern)
+  // Whatever reads a whole stream would also read its denied keys.
+  const [kind, names] = splitKind(asStreamPattern(pattern))
   // A denial for streams also applies to an object of unknown kind, such as a Redis key, which may be a stream.
   return (
     (isOfKind(check, kind) || (kind === 'stream' && check.kind === undefined && !check.isNoStream)) &&
@@ -451,6 +455,6 @@ function denies(pattern: string, check: Check, subject: string | undefined): boo
   )
 }
 
-function isOfKind(check: Check, kind: ObjectKind | undefined): boolean {
+function isOfKind(check: Check, kind: string | undefined): boolean {
   return check.kind === kind || (check.kind === 'new-stream' && kind === 'stream')
 }

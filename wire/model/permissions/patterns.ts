@@ -1,5 +1,7 @@
 /** Compares the patterns of permissions with names and with each other. The state machine depends on the results. */
 
+import { encodeWord } from './principal.ts'
+
 /**
  * A pattern of `read`, `write` or `configure` may be restricted to one kind of object, as in `#stream:shop-*`. Kafka's
  * ACLs need that (ADR 47). `group` is a Kafka group, and `new-stream` allows only the creation of a stream.
@@ -7,18 +9,48 @@
 export const objectKinds = ['stream', 'group', 'new-stream'] as const
 export type ObjectKind = (typeof objectKinds)[number]
 
+/** Begins a pattern for some keys of one stream or store, as in `#key:carts/{{sub}}`. Since machine version 11. */
+const KEY_PATTERN_START = '#key:'
+
 /** Whether a valid pattern names a kind of object, as `#stream:shop` does. In other patterns, `#` is a whole word. */
 export function hasKind(pattern: string): boolean {
   return pattern[0] === '#' && pattern.length > 1 && pattern[1] !== '.'
 }
 
-export function splitKind(pattern: string): readonly [kind: ObjectKind | undefined, names: string] {
+/** For a pattern of keys, `names` is a pattern for the results of `keyName`. */
+export function splitKind(pattern: string): readonly [kind: ObjectKind | 'key' | undefined, names: string] {
+  if (isKeyPattern(pattern)) return ['key', keyName(...splitKeyPattern(pattern))]
   const kind = objectKinds.find((each) => pattern.startsWith(`#${each}:`))
   return [kind, kind === undefined ? pattern : pattern.slice(kind.length + 2)]
 }
 
 export function withKind(kind: ObjectKind, names: string): string {
   return `#${kind}:${names}`
+}
+
+export function isKeyPattern(pattern: string): boolean {
+  return pattern.startsWith(KEY_PATTERN_START)
+}
+
+/** The first slash ends the name of the stream. Without a slash, `keys` is empty. */
+export function splitKeyPattern(pattern: string): readonly [stream: string, keys: string] {
+  const [stream, ...keys] = pattern.slice(KEY_PATTERN_START.length).split('/')
+  return [stream!, keys.join('/')]
+}
+
+/** The text with which all patterns for keys of this stream begin. No pattern has it if the name has a slash. */
+export function keyPrefixOf(stream: string): string {
+  return `${KEY_PATTERN_START}${stream.replaceAll('/', '\0')}/`
+}
+
+/** The stream becomes one word, so that no key can stand for a part of another stream's name. */
+export function keyName(stream: string, key: string): string {
+  return `${encodeWord(stream)}.${key}`
+}
+
+/** Replaces a pattern of keys by the pattern of their stream, and returns any other pattern as it is. */
+export function asStreamPattern(pattern: string): string {
+  return isKeyPattern(pattern) ? withKind('stream', splitKeyPattern(pattern)[0]) : pattern
 }
 
 /** Whether this is a prefix pattern such as `shop-*`, whose final `*` is not a word of its own. */
@@ -33,15 +65,17 @@ function withTail(pattern: string): string {
 
 /**
  * Whether `wide` matches everything that `narrow` matches. Each pattern may be a prefix (`shop-*`), or name a kind of
- * object (`#stream:shop`).
+ * object (`#stream:shop`). A stream includes its keys.
  */
 export function includesPattern(wide: string, narrow: string): boolean {
-  const [[wideKind, wideNames], [kind, names]] = [splitKind(wide), splitKind(narrow)]
+  const [wideKind, wideNames] = splitKind(wide)
+  const [kind, names] = splitKind(wideKind === 'key' ? narrow : asStreamPattern(narrow))
   return (wideKind === undefined || wideKind === kind) && covers(wideNames, withTail(names))
 }
 
 /** Whether some object matches both patterns. Each may be a prefix (`shop-*`), or name a kind (`#stream:shop`). */
 export function sharesNames(first: string, second: string): boolean {
+  if (isKeyPattern(first) !== isKeyPattern(second)) return sharesNames(asStreamPattern(first), asStreamPattern(second))
   const [[firstKind, a], [secondKind, b]] = [splitKind(first), splitKind(second)]
   if (firstKind !== undefined && secondKind !== undefined && firstKind !== secondKind) return false
   return overlaps(a, withTail(b)) || overlaps(b, withTail(a))

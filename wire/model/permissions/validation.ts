@@ -1,20 +1,22 @@
 /** Validates the permissions that are given to a user. The error texts are part of the replicated state. */
 
 import { limits } from '../../limits.ts'
-import { patternProblem } from '../names.ts'
-import { isPrefix, splitKind } from './patterns.ts'
+import { patternProblem, streamNameProblem } from '../names.ts'
+import { CLUSTER_PREFIX } from './decisions.ts'
+import { isKeyPattern, isPrefix, splitKeyPattern, splitKind } from './patterns.ts'
 import { unescapeBraces } from './placeholders.ts'
 import { isFinePermission, patternPermissions, plainPermissions } from './types.ts'
 
 /**
  * Returns why this value is invalid for the permission, or undefined if it is valid. `isFine` is false for the rules
- * before machine version 6.
+ * before machine version 6, and `hasKeys` for those before version 11.
  */
 export function permissionProblem(
   permission: string,
   value: unknown,
   isFine = true,
   hasEscapes = true,
+  hasKeys = true,
 ): string | undefined {
   const plain = Object.keys(plainPermissions).filter((name) => isFine || name !== 'policymaker')
   if (plain.includes(permission))
@@ -29,7 +31,7 @@ export function permissionProblem(
   for (const pattern of value as readonly unknown[]) {
     if (typeof pattern !== 'string') return `a pattern of the right '${permission}' is not a string`
     const problem = isFine
-      ? finePatternProblem(permission, hasEscapes ? unescapeBraces(pattern) : pattern)
+      ? finePatternProblem(permission, hasEscapes ? unescapeBraces(pattern) : pattern, hasKeys)
       : patternProblem(pattern)
     if (problem !== undefined) return problem
   }
@@ -41,8 +43,9 @@ export function deniedProblem(
   value: unknown,
   isFine = true,
   hasEscapes = true,
+  hasKeys = true,
 ): string | undefined {
-  if (listNames(isFine).includes(permission)) return permissionProblem(permission, value, isFine, hasEscapes)
+  if (listNames(isFine).includes(permission)) return permissionProblem(permission, value, isFine, hasEscapes, hasKeys)
   return `only these rights have patterns to deny: ${listNames(isFine).join(', ')}`
 }
 
@@ -50,10 +53,24 @@ function listNames(isFine: boolean): string[] {
   return Object.keys(patternPermissions).filter((name) => isFine || !isFinePermission(name))
 }
 
-function finePatternProblem(permission: string, pattern: string): string | undefined {
+function finePatternProblem(permission: string, pattern: string, hasKeys: boolean): string | undefined {
+  if (isKeyPattern(pattern)) return hasKeys ? keyPatternProblem(permission, pattern) : patternProblem(pattern)
   const [kind, names] = splitKind(pattern)
   if (kind !== undefined && !(kind === 'new-stream' ? permission === 'configure' : isFinePermission(permission))) {
     return `the right '${permission}' cannot have a pattern that begins with '#${kind}:'`
   }
+  return namesProblem(names)
+}
+
+function keyPatternProblem(permission: string, pattern: string): string | undefined {
+  if (permission !== 'read') return `the right '${permission}' cannot have a pattern that begins with '#key:'`
+  const [stream, keys] = splitKeyPattern(pattern)
+  if (stream === '' || keys === '') return "a pattern for keys has the form '#key:STREAM/PATTERN'"
+  if (stream.startsWith(CLUSTER_PREFIX)) return `a pattern for keys cannot name a stream of the cluster`
+  if (/[*#]|\{\{/.test(stream)) return 'a pattern for keys names one stream, without wildcards or placeholders'
+  return streamNameProblem(stream) ?? namesProblem(keys)
+}
+
+function namesProblem(names: string): string | undefined {
   return isPrefix(names) && patternProblem(names.slice(0, -1)) === undefined ? undefined : patternProblem(names)
 }

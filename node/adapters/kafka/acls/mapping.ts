@@ -4,7 +4,13 @@
  */
 import type { UserInfo } from '../../../../wire/frames/queries.ts'
 import { isAllowed } from '../../../../wire/model/permissions/decisions.ts'
-import { type ObjectKind, splitKind, withKind } from '../../../../wire/model/permissions/patterns.ts'
+import {
+  asStreamPattern,
+  isKeyPattern,
+  type ObjectKind,
+  splitKind,
+  withKind,
+} from '../../../../wire/model/permissions/patterns.ts'
 import type { FinePermission, PatternRight, Permissions } from '../../../../wire/model/permissions/types.ts'
 import { Operation } from '../acl-operations.ts'
 import { Code, KafkaError } from '../errors.ts'
@@ -165,21 +171,28 @@ function sourcesByResource(user: UserInfo, part: Entry['part'], resourceType: nu
   for (const permission of ['queues', 'read', 'write', 'configure'] as const) {
     for (const pattern of user[part]?.[permission] ?? []) {
       const entry = { part, permission, pattern }
-      const [kind, names] = splitKind(pattern)
+      const [kind, names] = splitKind(asSeenByKafka(entry))
+      const isExact = kind !== undefined && !isKeyPattern(pattern)
       const [operations, resources] = [operationsOf(user, entry, resourceType), resourcesOf(resourceType, names)]
       for (const resource of operations.length === 0 ? [] : resources) {
         const key = `${resource.patternType} ${resource.resourceName}`
         found
           .getOrInsertComputed(key, () => ({ resource, sources: [] }))
-          .sources.push({ entry, operations, isExact: kind !== undefined && resources.length === 1 })
+          .sources.push({ entry, operations, isExact: isExact && resources.length === 1 })
       }
     }
   }
   return found.values()
 }
 
-function operationsOf(user: Permissions, { part, permission, pattern }: Entry, resourceType: number): number[] {
-  const [kind] = splitKind(pattern)
+/** A granted key gives a Kafka client nothing, while a denied key closes its whole topic. */
+function asSeenByKafka({ part, pattern }: Entry): string {
+  return part === 'denied' ? asStreamPattern(pattern) : pattern
+}
+
+function operationsOf(user: Permissions, entry: Entry, resourceType: number): number[] {
+  const { part, permission, pattern } = entry
+  const [kind] = splitKind(asSeenByKafka(entry))
   const operations = equivalents
     .get(resourceType)!
     .filter((each) => (permission === 'queues' || permission === each.permission) && (kind ?? each.kind) === each.kind)

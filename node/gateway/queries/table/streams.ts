@@ -3,13 +3,14 @@
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import { isCount } from '../../../../wire/guards.ts'
 import { LINKS_STORE } from '../../../../wire/model/links/link.ts'
-import type { StreamCursor, StreamInfo } from '../../../../wire/model/stream.ts'
+import { endsOf, type StreamCursor, type StreamInfo } from '../../../../wire/model/stream.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
+import type { ClientSession } from '../../client-session.ts'
 import { count, object, readCursor, readOtherStream, sortedPaging, text } from '../../query-fields.ts'
 import { noSuchStreamError } from '../../reads/partition-reader.ts'
 import { encodePageAnswer, releasePage } from '../../reads/stream-reads.ts'
 import { deniedReads } from '../audit.ts'
-import { filteredListing, needs, type Permission } from '../permissions.ts'
+import { filteredListing, needs, type Permission, type QueryPermissions } from '../permissions.ts'
 import { findSharedMessages } from '../shared-messages.ts'
 import { consumerGroupRows, isPaged, listOf, PAGE_STREAMS_MAX, streamRows } from '../sized-answers.ts'
 import { useOf } from '../use.ts'
@@ -17,27 +18,32 @@ import { EncodedAnswer, type Parsed, type QueryContext, type QueryTable } from '
 
 const duration = (value: unknown) => (typeof value === 'number' && value >= 0 ? value : undefined)
 
-export const readsStream: Permission<Parsed> = ({ name }, { session }) => {
+/** Without a key, the user needs the permission for the whole stream. */
+function requireRead(permissions: QueryPermissions, name: string, key?: string): void {
   // The records in the store of links are statistics, so the permission `observe` is enough to read that store.
-  if (name !== LINKS_STORE || !session.may('observe')) session.require('read stream', name)
+  if (name !== LINKS_STORE || !permissions.session.may('observe')) permissions.requireKey(name, key)
 }
+
+export const readsStream: Permission<Parsed> = ({ name }, permissions) => requireRead(permissions, name)
 
 export const streamQueries = {
   stream: {
     parse: {
+      key: text,
       countWaitMs: duration,
       timeMs: (value) => (typeof value === 'number' ? value : undefined),
       byTimestamp: (value) => (value === true ? value : undefined),
       terms: count,
       deletedFrom: (value) => (Array.isArray(value) ? value.slice(0, 2).filter(isCount) : undefined),
     },
-    permission: ({ name }, { session }) => {
-      if (!session.may('observe')) session.require('read stream', name)
+    permission: ({ name, key }, permissions) => {
+      if (!permissions.session.may('observe')) permissions.requireKey(name, key)
     },
     audit: 'none',
     isSerial: ({ timeMs }) => timeMs !== undefined,
     answer(query, context) {
       const { name, timeMs, byTimestamp } = query
+      if (!context.permissions.seesStream(name)) return context.streams.infoAt(name, timeMs).then(forKeyReader)
       if (timeMs !== undefined)
         return context.streams.infoAt(name, timeMs, byTimestamp).then((info) => withTerms(info, query, context))
       const info = context.machine.streams.info(name)
@@ -58,7 +64,7 @@ export const streamQueries = {
   },
   readStream: {
     parse: { cursor: readCursor },
-    permission: readsStream,
+    permission: ({ name, cursor }, permissions) => requireRead(permissions, name, cursor.key),
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
@@ -83,7 +89,7 @@ export const streamQueries = {
   },
   storeValue: {
     parse: { key: text },
-    permission: readsStream,
+    permission: ({ name, key }, permissions) => requireRead(permissions, name, key),
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
@@ -134,15 +140,54 @@ export const streamQueries = {
 /** The query that `done` gets has its cursor advanced past the messages that this reader skips. */
 function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   query: Read,
-  { streams, machine }: QueryContext,
+  { streams, machine, session }: QueryContext,
   done: (due: Read) => void,
 ): void {
   const end =
     query.cursor.ends === undefined ? streams.followers.begin(machine.streams.idOf(query.name) ?? 0) : undefined
-  streams.whenReadable(query.name, query.cursor, (cursor) => {
+  const polls = pollsOf(session)
+  let endPoll: (() => void) | undefined
+  endPoll = streams.whenReadable(query.name, query.cursor, (cursor) => {
+    polls.delete(endPoll!)
     end?.()
     done({ ...query, cursor })
   })
+  if (endPoll === undefined) return
+  if (session.socket.open) polls.add(endPoll)
+  else endPoll()
+}
+
+const waitingPolls = new WeakMap<ClientSession, Set<() => void>>()
+
+/** The functions that end the session's waiting polls. They are called when its socket closes, to free their memory. */
+function pollsOf(session: ClientSession): Set<() => void> {
+  return waitingPolls.getOrInsertComputed(session, () => {
+    const polls = new Set<() => void>()
+    session.socket.onClose(() => {
+      for (const end of polls) end()
+    })
+    return polls
+  })
+}
+
+/** Keeps only what a reader needs to begin. The limits and `offloadedBytes` tell it the kind of the stream. */
+function forKeyReader(info: StreamInfo): StreamInfo {
+  const { stream, identity, isCompacted, completeFrom, offsetsAtTime, maxKeys, maxBytes, offloadedBytes } = info
+  return {
+    stream,
+    identity,
+    retention: {},
+    segmentBytes: 0,
+    bindings: [],
+    delayed: 0,
+    partitions: info.partitions.map((each) => ({ first: each.first, next: each.next, ...endsOf(each), bytes: 0 })),
+    ...(isCompacted && { isCompacted }),
+    ...(completeFrom && { completeFrom }),
+    ...(offsetsAtTime && { offsetsAtTime }),
+    ...(maxKeys !== undefined && { maxKeys: 0 }),
+    ...(maxBytes !== undefined && { maxBytes: 0 }),
+    ...(offloadedBytes !== undefined && { offloadedBytes: 0 }),
+  }
 }
 
 /** `wrap` builds the answer from the stats. Returns a promise only if keys have to be counted. */
