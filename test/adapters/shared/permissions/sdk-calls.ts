@@ -170,6 +170,21 @@ export const httpCalls: Calls = {
     [stream],
     ({ http }, { object }) => answered(http(`/publish/${object}?requireQueue=false`, { method: 'POST', body: '1' })),
   ],
+  'POST /request/TOPIC': [
+    [responder],
+    ({ http }, { topic }) => answered(http(`/request/${topic}`, { method: 'POST', body: '1' })),
+  ],
+  'POST /send/QUEUE': [
+    [queue],
+    ({ http }, { object }) => answered(http(`/send/${object}`, { method: 'POST', body: '1' })),
+  ],
+  'GET /job/QUEUE/ID': [
+    [results],
+    async ({ http }, { object }, root) => {
+      const { id } = await root.sdk.publish('unbound', 1, { requireQueue: false })
+      await answered(http(`/job/${object}/${id}`))
+    },
+  ],
   'GET /status': [[], ({ http }) => answered(http('/status'))],
   'GET /metrics': [[], ({ http }) => answered(http('/metrics'))],
   'POST /cluster/upgrade': [[], ({ http }) => answered(http('/cluster/upgrade', { method: 'POST', body: '{}' }))],
