@@ -26,6 +26,7 @@ import { fetchDocument } from './auth/fetch-document.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
 import { stoppedError } from './base/stopped.ts'
 import { S3Client } from './bucket/s3/client.ts'
+import { HttpCalls } from './calls/http-calls.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
 import { foundersOf, type NodeConfig, parseNodeOptions } from './config/config.ts'
@@ -36,9 +37,9 @@ import { GROUP, NodeCore } from './core/core.ts'
 import { StallDetector } from './disk/stall-detector.ts'
 import { LABEL_CHARS, labelAlphabet, labelledClusterId } from './gateway/cluster-label.ts'
 import { ClientListener } from './listeners/client-listener.ts'
+import { HttpClients } from './listeners/http-clients.ts'
 import { HttpListener } from './listeners/http-listener.ts'
 import { HttpPort } from './listeners/http-port.ts'
-import { HttpPublisher } from './listeners/http-publisher.ts'
 import { inProcessSockets } from './listeners/in-process-socket.ts'
 import type { Listener } from './listeners/listener.ts'
 import { OriginGuard } from './listeners/origin-guard.ts'
@@ -133,23 +134,32 @@ export class Node {
   readonly #port: HttpPort
   readonly #listeners: readonly Listener[]
   readonly #adapterServers: ReadonlyMap<string, TcpServer>
-  readonly #httpPublisher = new HttpPublisher({
+  readonly #httpClients = new HttpClients({
     clock: backgroundClock,
     hasMessageQuotas: (user) => this.#core.replica.machine.users.hasMessageQuotas(user),
+    connectionsMax: (user = '') => {
+      const { connectionsMax } = this.config
+      return Math.min(
+        connectionsMax,
+        this.#core.replica.machine.users.stored(user)?.quotas.connections ?? connectionsMax,
+      )
+    },
     connect: (signal, user) => {
       const options = { name: 'http', logger: false, signal } as const
       if (user === undefined) return this.#connectTo(this.#core.gateway, options)
-      // Many tokens share this client, so it has no deadline. Each request checks its own.
+      // Many tokens share this client, so it has no deadline and no subject. Each call checks and names its own.
       const verifiedUser = { name: user.name, principal: user.principal, proof: user.proof! }
-      const remote = { address: undefined, bufferedBytes: 0, onDrain: () => () => {}, verifiedUser }
+      const remote = { address: undefined, bufferedBytes: 0, onDrain: () => () => {}, verifiedUser, namesCallers: true }
       return adapterContextOf(this.#core, () => this.url).connect(options, remote)
     },
   })
+  readonly #httpCalls: HttpCalls
   readonly #descriptors: FileDescriptors
   readonly #certificates: Certificates | undefined
   readonly #shortageRetry: ShortageRetry
   readonly #stallDetector: StallDetector
   #stopped: Promise<void> | undefined
+  #hasFailed = false
 
   /**
    * Resolves when the node listens. Rejects with MeshError when the options, the directory or a port cannot be used.
@@ -272,6 +282,7 @@ export class Node {
       heap: parts.heap,
       durations: metrics,
       onFailed: (failure) => {
+        this.#hasFailed = true
         void this.stop()
         rejectFailed(failure)
       },
@@ -292,6 +303,13 @@ export class Node {
     })
     this.#port = new HttpPort(config, certificates)
     this.#adapterServers = this.#makeAdapterServers(parts.adapters)
+    this.#httpCalls = new HttpCalls({
+      access: this.#core.access,
+      clock: systemClock,
+      sendBudget: this.#core.gateway.sendBudget,
+      actAs: (...call) => this.#httpClients.actAs(...call),
+      countRefused: (code) => this.#core.gateway.traffic.countRefused(code, 1),
+    })
     this.#listeners = [
       new HttpListener(this.#core.report, {
         metrics,
@@ -300,6 +318,7 @@ export class Node {
         origins: new OriginGuard(config),
         cluster: this.#clusterControl(),
         publisher: this.#messagePublisher(),
+        calls: this.#httpCalls,
         management: this.#managementSource(),
       }),
       new ClientListener(config, this.#core.gateway, () => this.#shortage()),
@@ -425,7 +444,7 @@ export class Node {
   #messagePublisher(): MessagePublisher {
     const origins = new OriginGuard(this.config)
     return {
-      publish: (...message) => this.#httpPublisher.publish(...message),
+      publish: (...message) => this.#httpClients.publish(...message),
       accepts: (...page) => origins.accepts(...page),
       countRefused: (code) => this.#core.gateway.traffic.countRefused(code, 1),
     }
@@ -498,8 +517,11 @@ export class Node {
     this.#shortageRetry.end()
     this.#stallDetector.stop()
     this.#heap.stop()
+    const submitting = this.#httpCalls.stop()
+    if (submitting !== undefined && this.#core.replica.ready && !this.#hasFailed) await submitting
     await this.#core.stop()
-    await this.#httpPublisher.close()
+    await this.#httpClients.close()
+    await this.#httpCalls.flush()
     this.#port.destroySockets()
     await closed
     this.#metrics.stop()

@@ -4,6 +4,8 @@ import type { ErrorCode, MeshError, Outcome } from '../../wire/errors.ts'
 
 export const commonHeaders = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
 
+export const JSON_TYPE = 'application/json; charset=utf-8'
+
 const statuses: Partial<Record<ErrorCode, number>> = {
   Validation: 400,
   Unauthorized: 403,
@@ -15,6 +17,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   LimitExceeded: 429,
   Overloaded: 503,
   QueueFull: 503,
+  NoResponders: 503,
   NoQuorum: 503,
   Connection: 503,
   Draining: 503,
@@ -23,6 +26,10 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   Aborted: 503,
   Timeout: 504,
   DiskFull: 507,
+}
+
+export function statusOf(code: ErrorCode): number {
+  return statuses[code] ?? 500
 }
 
 /** Sends an error as JSON. `outcome` tells the client whether the change that it requested was applied. */
@@ -37,11 +44,11 @@ export function sendError(
 }
 
 export function sendMeshError(response: ServerResponse, { code, message, outcome }: MeshError): void {
-  sendError(response, statuses[code] ?? 500, code, message, outcome)
+  sendError(response, statusOf(code), code, message, outcome)
 }
 
 export function sendJson(response: ServerResponse, status: number, value: object): void {
-  send(response, status, 'application/json; charset=utf-8', `${JSON.stringify(value)}\n`)
+  send(response, status, JSON_TYPE, `${JSON.stringify(value)}\n`)
 }
 
 /** For a HEAD request, Node omits the body by itself. */

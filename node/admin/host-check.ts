@@ -15,6 +15,13 @@ export function hostProblemOf({ headers: { host = '' } }: IncomingMessage, origi
   return `without users and tokens, use the node's address, or add http://${host} to its origins`
 }
 
+/** Whether a page of a foreign origin has made the request. An image or a script is fetched without `Origin`. */
+export function isFromForeignPage({ headers }: IncomingMessage, origins: Origins, hasIdentity: boolean): boolean {
+  const { origin, host = '', 'sec-fetch-site': site, 'sec-fetch-dest': destination } = headers
+  if (origin !== undefined) return !origins.accepts(origin, host, hasIdentity)
+  return (site === 'cross-site' || site === 'same-site') && destination !== 'document'
+}
+
 /** False for the CLI or Prometheus on another machine, which may know a node that is open to the network by any name. */
 export function mayComeFromPage({ headers, socket }: IncomingMessage): boolean {
   return isLoopbackHost(socket.localAddress ?? '') || (headers['user-agent'] ?? '').startsWith('Mozilla/')

@@ -1,6 +1,6 @@
 /**
  * The HTTP API of a node: health, readiness, status, metrics, publishing (publish.ts) and cluster operations
- * (cluster.ts).
+ * (cluster.ts). It also admits the callers of `/request`, `/send` and `/job`, which node/calls serves.
  *
  *     GET /         the dashboard (dashboard.ts) for browsers; a plain-text description for other clients
  *     GET /livez    200 while the event loop runs
@@ -29,7 +29,7 @@ import { callerOf, checkRates, hasCredentials, rejectionFor, setChallenge } from
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
 import { hashedStatusOf } from './hashed-status.ts'
-import { hostProblemOf, mayComeFromPage, type Origins } from './host-check.ts'
+import { hostProblemOf, isFromForeignPage, mayComeFromPage, type Origins } from './host-check.ts'
 import { isManagementPath, ManagementApi } from './management/api.ts'
 import type { ManagementSource } from './management/source.ts'
 import { NodeMetrics } from './metrics/metrics.ts'
@@ -55,10 +55,25 @@ export interface AdminOptions {
   readonly logger?: Logger
   /** Publishes the messages of `POST /publish/…`. Default: the publish route does not exist. */
   readonly publisher?: MessagePublisher
+  /** Serves the routes for requests and jobs. Default: they do not exist. */
+  readonly calls?: CallRoutes
   /** The files of the web UI. Default: browsers get a static page at `/`. */
   readonly dashboard?: Dashboard
   /** The data for RabbitMQ's management API. Default: the routes below `/api/` do not exist. */
   readonly management?: ManagementSource
+}
+
+/** An HTTP request of an authenticated caller. */
+export interface Exchange extends Call {
+  readonly user: User
+  readonly bodies: BodyBudget
+}
+
+export interface CallRoutes {
+  /** The method of the route with this path. Undefined if there is no such route. */
+  methodOf(path: string): string | undefined
+  /** Responds with `refusal`, if there is one. Rejects only on a bug. */
+  serve(exchange: Exchange, refusal?: MeshError): Promise<void>
 }
 
 export type AdminHandler = (request: IncomingMessage, response: ServerResponse) => void
@@ -76,9 +91,16 @@ const changeMethods = ['POST']
 
 export function createAdminHandler(source: AdminSource, options: AdminOptions = {}): AdminHandler {
   const bodies = new BodyBudget()
-  const { access = new Access([]), logger, cluster, dashboard, publisher, origins } = options
+  const { access = new Access([]), logger, calls, cluster, dashboard, publisher, origins } = options
   const hostProblem = (request: IncomingMessage) =>
     origins && access.isOpen && mayComeFromPage(request) ? hostProblemOf(request, origins) : undefined
+  const pageRefusal = (request: IncomingMessage, { identity }: User) => {
+    if (origins && isFromForeignPage(request, origins, identity !== undefined))
+      return new MeshError('Forbidden', 'web pages of this origin may not call services or use jobs')
+    // A page whose domain resolves to this node names its origin in a POST, but not in a GET.
+    const problem = request.method === 'GET' ? hostProblem(request) : undefined
+    return problem === undefined ? undefined : new MeshError('Forbidden', problem)
+  }
   const open = openRoutes(source, dashboard, async (request) => !hostProblem(request) && maySeeStatus(request, access))
   const guarded = guardedRoutes(source, options.metrics ?? new NodeMetrics(), cluster)
   const management = options.management && new ManagementApi({ source: options.management, report: source, access })
@@ -98,9 +120,10 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
     const route = Object.hasOwn(open, path) ? open[path] : Object.hasOwn(guarded, path) ? guarded[path] : undefined
     const changes = cluster !== undefined && isClusterPath(path)
     const publishes = publisher !== undefined && isPublishPath(path)
-    if (url === undefined || (route === undefined && !changes && !publishes))
+    const callMethod = calls?.methodOf(path)
+    if (url === undefined || (route === undefined && !changes && !publishes && !callMethod))
       return sendError(response, 404, 'NotFound', `nothing is served at ${path}`)
-    const methods = changes || publishes ? changeMethods : readMethods
+    const methods = callMethod ? [callMethod] : changes || publishes ? changeMethods : readMethods
     if (request.method === 'OPTIONS') return sendMethods(response, methods)
     if (!methods.includes(request.method ?? '')) {
       response.setHeader('Allow', methods.join(', '))
@@ -108,6 +131,8 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
     }
     const serve = (user: User) => {
       const excess = checkRates(request, response, access, user)
+      if (callMethod)
+        return calls?.serve({ url, request, response, user, bodies }, excess ?? pageRefusal(request, user))
       if (excess !== undefined) {
         if (publishes) publisher.countRefused(excess.code)
         return sendMeshError(response, excess)
@@ -153,7 +178,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         response,
         access,
         source,
-        permission: changes || publishes ? undefined : 'observe',
+        permission: changes || publishes || callMethod ? undefined : 'observe',
         serve,
       })
   }

@@ -20,12 +20,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
-import { mayLoseDigits } from '../../wire/values/json-digits.ts'
-import { JsonEncoder } from '../../wire/values/json-encoder.ts'
 import type { User } from '../auth/access.ts'
-import { systemClock } from '../base/clock.ts'
-import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import { sendJson, sendMeshError } from './answers.ts'
+import { readContent, readHeaders, readName } from './message.ts'
 import type { BodyBudget } from './request-body.ts'
 
 export interface MessagePublisher {
@@ -52,14 +49,6 @@ export interface MessagePublisher {
 }
 
 const PATH = '/publish/'
-const HEADER_PREFIX = 'meshmq-header-'
-const TRACE_HEADERS = ['traceparent', 'tracestate']
-/**
- * A JSON body up to this length is read with JSON.parse, which is faster but blocks the event loop. A longer one is
- * converted in time slices.
- */
-const PARSED_CHARS_MAX = 64 * 1024
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export function isPublishPath(path: string): boolean {
   return path.startsWith(PATH)
@@ -109,70 +98,11 @@ function readTopic(text: string): string {
   if (text.includes('/')) {
     throw new MeshError('Validation', `a topic is words joined by dots: /publish/${text.replaceAll('/', '.')}`)
   }
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    throw new MeshError('Validation', 'the topic has a % that begins no encoded character')
-  }
+  return readName(text, 'topic')
 }
 
 function readRequireQueue(query: URLSearchParams): boolean {
   const value = query.get('requireQueue') ?? 'true'
   if (value !== 'true' && value !== 'false') throw new MeshError('Validation', 'requireQueue must be true or false')
   return value === 'true'
-}
-
-async function readContent(headers: IncomingMessage['headers'], bytes: Buffer): Promise<unknown> {
-  const { 'content-type': type = '', 'content-encoding': encoding = 'identity' } = headers
-  if (encoding !== 'identity') throw new MeshError('Validation', `the body must not be encoded as ${encoding}`)
-  const [media = ''] = type.toLowerCase().split(';', 1)
-  const isJson = /^application\/(?:[^/]+\+)?json$/.test(media.trim())
-  const isText = /^text\/|^application\/x-www-form-urlencoded$/.test(media.trim())
-  const unchanged = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (!isJson && !isText) return unchanged
-  const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(type)?.[1] ?? 'utf-8'
-  if (!/^(?:utf-?8|us-ascii)$/i.test(charset))
-    throw new MeshError('Validation', `the text must be UTF-8, not ${charset}`)
-  const text = readText(bytes)
-  if (text === undefined) throw new MeshError('Validation', 'the text is not valid UTF-8')
-  if (!isJson) return text
-  try {
-    const value: unknown = text.length <= PARSED_CHARS_MAX ? JSON.parse(text) : await encodeInSteps(text)
-    return mayLoseDigits(text) ? unchanged : value
-  } catch (error) {
-    if (error instanceof MeshError) throw error
-    throw new MeshError('Validation', `the body is not valid JSON: ${(error as Error).message}`)
-  }
-}
-
-async function encodeInSteps(json: string): Promise<unknown> {
-  const encoder = new JsonEncoder(json, limits.messageBytesMax)
-  const slice = new TimeSlice(systemClock)
-  for (;;) {
-    const value = encoder.step()
-    if (value !== undefined) return value
-    if (!slice.isOver) continue
-    await nextTurn(systemClock)
-    slice.begin()
-  }
-}
-
-function readHeaders(given: IncomingMessage['headers']): Record<string, string> {
-  const headers: Record<string, string> = {}
-  for (const [name, value] of Object.entries(given)) {
-    const key = name.startsWith(HEADER_PREFIX) ? name.slice(HEADER_PREFIX.length) : name
-    if (key === name && !TRACE_HEADERS.includes(name)) continue
-    // Node decodes header bytes as Latin-1. Recover the bytes, so that a UTF-8 value is read correctly.
-    const bytes = Buffer.from(String(value), 'latin1')
-    headers[key] = readText(bytes) ?? String(value)
-  }
-  return headers
-}
-
-function readText(bytes: Uint8Array): string | undefined {
-  try {
-    return utf8.decode(bytes)
-  } catch {
-    return undefined
-  }
 }

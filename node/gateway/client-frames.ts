@@ -57,7 +57,8 @@ export function readRequests(frame: Uint8Array): (RequestItem | FeedbackItem)[] 
       isCount(request) && typeof topic === 'string' && typeof timeoutMs === 'number' && message instanceof Uint8Array
     if (!isRequest) throw new MeshError('Protocol', 'a request must have a number, a topic, a timeout and a message')
     // A column that a client of another release fills with anything else counts as absent.
-    for (let i = 4; i < row.length; i++) if (!isCount(row[i])) row[i] = 0
+    const counts = topic !== '' && typeof row[6] === 'string' ? 6 : row.length
+    for (let i = 4; i < counts; i++) if (!isCount(row[i])) row[i] = 0
   }
   return rows as unknown as RequestItem[]
 }

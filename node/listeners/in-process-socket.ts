@@ -15,7 +15,7 @@ type Defer = Clock['defer']
 /**
  * The network client that an adapter serves, such as an AMQP consumer. The adapter forwards the node's messages to it.
  */
-export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy' | 'openedMs'> {
+export interface RemoteClient extends Pick<FrameSocket, 'port' | 'sharedBy' | 'openedMs' | 'namesCallers'> {
   /** The name of the adapter through which the remote client is connected, such as `amqp`. */
   readonly protocol?: string
   readonly address: string | undefined
@@ -133,6 +133,10 @@ export class InProcessSocket implements FrameSocket {
 
   get verifiedUser(): FrameSocket['verifiedUser'] {
     return this.#remote?.verifiedUser
+  }
+
+  get namesCallers(): boolean | undefined {
+    return this.#remote?.namesCallers
   }
 
   get accessKeyId(): string | undefined {

@@ -66,6 +66,8 @@ export interface FrameSocket {
   readonly verifiedUser?:
     | { readonly name: string; readonly principal?: string | undefined; readonly proof?: string }
     | undefined
+  /** True if several logins of `verifiedUser` share this socket within the process, and each request names its caller. */
+  readonly namesCallers?: boolean | undefined
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
   /** The part of `bufferedBytes` that is in an adapter's socket. The adapter counts it toward the send budget. */

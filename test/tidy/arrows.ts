@@ -181,6 +181,10 @@ export const areas: readonly Area[] = [
     files: { 'client/index.ts': ['node'], 'client/raw/index.ts': ['node/adapters/shared/host.ts'] },
     packages: { node: ['node'] },
   }),
+  nodeArea('calls', 'admin adapter-shared', {
+    files: { 'client/index.ts': ['node'], 'client/raw/index.ts': ['node'] },
+    packages: { node: ['node'] },
+  }),
   { ...adapterArea, isPerSubfolder: true },
   // An adapter needs a row of its own only for layers or packages.
   {
@@ -218,7 +222,7 @@ export const areas: readonly Area[] = [
   nodeArea(
     'server',
     'ws client storage net peers disk replica memory members gateway checkpointing admin backup requests core listeners offline ' +
-      'bucket redis-keyspace adapter-shared adapter-options adapter-list',
+      'bucket redis-keyspace calls adapter-shared adapter-options adapter-list',
     {
       folder: 'node',
       packages: { node: ['node'], nanoid: ['node/server.ts'] },

@@ -26,6 +26,8 @@ export type RequestItem = readonly [
   windowBytes?: number,
   /** Above 0 if only this listener may get the request. */
   listener?: number,
+  /** The `Caller` as JSON. It counts only for the clients with which a node serves HTTP in its own process. */
+  caller?: string,
 ]
 
 /** Why a requester no longer waits. The last three acknowledge the end of a stream. */
