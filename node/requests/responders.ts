@@ -111,5 +111,6 @@ function replyOf({ requester, request, nonce }: RequestAddress, item: ReplyItem,
   const [, , error = '', about] = item
   if (about?.unseen) return { ...reply, responder, unseen: true, busy: about.busy }
   if (about?.lost) return { ...reply, responder, code: 'Connection', error }
-  return { ...reply, responder, code: 'Remote', error, ...(about && { thrown: about }) }
+  // An AMQP worker may publish its error on another connection. A stream's requester could fail its own stream anyway.
+  return { ...reply, code: 'Remote', error, ...(about && { thrown: about }) }
 }
