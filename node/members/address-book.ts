@@ -109,6 +109,10 @@ export class AddressBook {
     return dialedUrl(url, this.#options.config.tls)
   }
 
+  isAt(id: string, url: string): boolean {
+    return this.toDial(url) === this.urlOf(id)
+  }
+
   /** Whether the newest membership has another address for this directory than the one at which it runs. */
   get hasMoved(): boolean {
     const own = this.#ownIn(allMembers(this.#options.newest()))
@@ -118,7 +122,7 @@ export class AddressBook {
   /** The stored address of a member, if the option `cluster` overrides it with another one. */
   overridden(id: string): string | undefined {
     const stored = this.#stored(id)?.url
-    return stored === undefined || this.toDial(stored) === this.urlOf(id) ? undefined : stored
+    return stored === undefined || this.isAt(id, stored) ? undefined : stored
   }
 
   /**

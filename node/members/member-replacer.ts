@@ -40,7 +40,7 @@ export interface MemberReplacerOptions {
  * Returns the member whose data directory has replaced the peer's directory. Returns undefined if there was no
  * replacement: the peer never joined, the peer is still a member, or no member has the peer's id.
  */
-export function successorOf({ node, incarnation, joined }: PeerIdentity, membership: Membership): Member | undefined {
+export function successorOf({ node, incarnation, joined }: PeerIdentity, membership?: Membership): Member | undefined {
   const listed = allMembers(membership).filter(({ id }) => id === node)
   return joined && !listed.some((member) => member.incarnation === incarnation) ? listed.at(-1) : undefined
 }
@@ -124,12 +124,11 @@ export class MemberReplacer implements MemberRegister {
    */
   replacementNotice(peer: PeerIdentity): Replacement | undefined {
     const { applied, driver, logger } = this.#options
-    const { membership, membershipIndex: index } = applied
-    const { role, established, membership: inForce } = driver.status()
-    if (role !== 'leader' || !established || membership === undefined || inForce === undefined) return undefined
+    const { established, membership: inForce } = driver.status()
+    if (!established) return undefined
     // A data directory counts as replaced only if both the applied and the newest membership say so. The newest
     // membership may be uncommitted and get rolled back. The applied membership may be about to change.
-    const successor = successorOf(peer, membership)
+    const successor = successorOf(peer, applied.membership)
     if (successor === undefined || successorOf(peer, inForce) === undefined) return undefined
     const { bootId, incarnation, node, place } = peer
     if (this.#loggedBoots.get(node) !== bootId) {
@@ -137,6 +136,6 @@ export class MemberReplacer implements MemberRegister {
       const fields = { peer: node, incarnation, place, replacedBy: successor.incarnation }
       logger.warn('rejected a member whose data directory was replaced', fields)
     }
-    return { index, by: successor.incarnation }
+    return { index: applied.membershipIndex, by: successor.incarnation }
   }
 }

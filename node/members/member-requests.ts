@@ -107,11 +107,10 @@ export class MemberRequests {
     }
     operations.requireCurrentRules()
     if (listed === undefined && namesakes.length > 0) throw this.#otherDirectory(caller)
-    const isAtKnownAddress = namesakes.length > 0 && addresses.toDial(url) === addresses.urlOf(id)
     // A learner that an operator has added stays the operator's to promote and to remove.
     const requested = joinsAs !== undefined && (listed === undefined || listed.joinsAs !== undefined) ? { joinsAs } : {}
     if (listed?.url === url && (requested.joinsAs ?? listed.joinsAs) === listed.joinsAs) return undefined
-    if (!isAtKnownAddress && !addresses.trusts(url)) {
+    if (!addresses.trusts(url) && !(listed !== undefined && addresses.isAt(id, url))) {
       throw new MeshError(
         'Precondition',
         `a cluster without a secret accepts nodes only on loopback, and only without logins: run ${add}`,
@@ -133,8 +132,7 @@ export class MemberRequests {
 
   /** The refusal of a caller whose id is a member with another directory. */
   #otherDirectory({ node: id, url }: PeerIdentity): MeshError {
-    const { addresses } = this.#options
-    if (addresses.toDial(url!) === addresses.urlOf(id)) {
+    if (this.#options.addresses.isAt(id, url!)) {
       return new MeshError('Timeout', `the leader has yet to replace the old directory of '${id}'`)
     }
     const advice = `give this node another id, or run 'meshmq cluster add ${id} ${url}' if that member is lost`
@@ -161,7 +159,7 @@ export class MemberRequests {
       if (caller.joined || isAmong(membership?.removed ?? [], member) || namesakes.length === 0) return
       throw this.#otherDirectory(caller)
     }
-    if (!addresses.trusts(url!) && addresses.toDial(url!) !== addresses.urlOf(id)) {
+    if (!addresses.trusts(url!) && !addresses.isAt(id, url!)) {
       throw new MeshError('Precondition', `'${id}' does not call from its address: run 'meshmq cluster remove ${id}'`)
     }
     await this.#commit({ type: 'remove', id }, () => this.#requireQuorumWithout(member))

@@ -17,6 +17,7 @@ import {
   type Clock,
   isAmong,
   isSameMember,
+  type Member,
   type Membership,
   type MembershipChange,
   memberIds,
@@ -27,6 +28,7 @@ import {
 import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { MACHINE_VERSION_MIN } from '../../wire/machine-version.ts'
+import { pause, within } from '../base/clock.ts'
 import { stoppedError } from '../base/stopped.ts'
 import { MEMBERS_MAX } from '../config/cluster-size.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
@@ -96,22 +98,12 @@ export class MembershipOperations {
     const { role, leader } = driver.status()
     if (role !== 'leader') return { done: false, leader }
     const deadlineMs = clock.now() + operation.timeoutMs
-    switch (operation.what) {
-      case 'add':
-        await this.#add(operation, deadlineMs)
-        break
-      case 'promote':
-      case 'remove':
-        await this.change({ type: operation.what, id: operation.id }, deadlineMs, {
-          acceptLoss: operation.what === 'remove' && operation.acceptLoss,
-        })
-        break
-      case 'upgrade':
-        await this.#upgrade(deadlineMs)
-        break
-      case 'transfer':
-        await this.#transfer(operation.to, deadlineMs)
-    }
+    if (operation.what === 'add') await this.#add(operation, deadlineMs)
+    else if (operation.what === 'upgrade') await this.#upgrade(deadlineMs)
+    else if (operation.what === 'transfer') await this.#transfer(operation.to, deadlineMs)
+    else if (operation.what === 'promote') await this.change({ type: 'promote', id: operation.id }, deadlineMs)
+    else if (operation.what === 'remove')
+      await this.change({ type: 'remove', id: operation.id }, deadlineMs, { acceptLoss: operation.acceptLoss })
     return this.#answer()
   }
 
@@ -179,12 +171,8 @@ export class MembershipOperations {
   async #find(id: string, url: string, deadlineMs: number): Promise<PeerIdentity> {
     const { addresses, clock, identify, own } = this.#options
     for (;;) {
-      let cancel = () => {}
-      const found = await new Promise<CallResult | string>((resolve) => {
-        cancel = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => resolve('it does not answer'))
-        void identify(addresses.toDial(url)).then(resolve)
-      })
-      cancel()
+      const leftMs = Math.max(0, deadlineMs - clock.now())
+      const found = (await within(clock, leftMs, identify(addresses.toDial(url)))) ?? 'it does not answer'
       if (typeof found !== 'string') {
         if (found.peer.node === id) return found.peer
         throw new MeshError('Precondition', `the node at ${url} is '${found.peer.node}', and not '${id}'`)
@@ -210,8 +198,7 @@ export class MembershipOperations {
     if (directory.machine.known < version) {
       throw new MeshError('Precondition', `'${id}' needs a newer release, which knows machine version ${version}`)
     }
-    const membership = applied()
-    if (membership !== undefined && successorOf(directory, membership) !== undefined) {
+    if (successorOf(directory, applied()) !== undefined) {
       throw new MeshError(
         'Precondition',
         `the directory that '${id}' runs on was replaced by another one: remove '${id}' first, or empty the directory`,
@@ -253,7 +240,12 @@ export class MembershipOperations {
       await this.#pause()
     }
     log?.()
-    await this.#committed(change, deadlineMs)
+    // An applied change is committed, including the second step of a joint consensus. The leader may change meanwhile.
+    if (await this.#until(() => isDone(change, this.#options.applied()), deadlineMs)) return
+    throw new MeshError(
+      'NoQuorum',
+      'no majority has confirmed the change yet, but it may still happen: check the status',
+    )
   }
 
   /**
@@ -269,7 +261,7 @@ export class MembershipOperations {
     const awaited = driver.status().peers.filter(willVote)
     const isUnsure = (peer: PeerStatus) =>
       peer.isReplicating && awaited.some((each) => isSameMember(each, peer) && each.activeTick === peer.activeTick)
-    while (driver.status().peers.some(isUnsure)) await this.#pause()
+    await this.#until(() => !driver.status().peers.some(isUnsure))
   }
 
   #waited(rejection: ChangeRejection, id: string): string {
@@ -277,22 +269,6 @@ export class MembershipOperations {
     const peer = this.#options.driver.status().peers.find((each) => each.id === id && each.role === 'learner')
     const lag = peer === undefined ? 'all entries' : counted(peer.lagEntries, 'entry', 'entries')
     return `'${id}' has not caught up with the log yet: it lacks ${lag}`
-  }
-
-  /**
-   * Waits until this node has applied the membership change, which proves that it is committed, including the second
-   * step of a joint consensus. The leader may change meanwhile. Throws NoQuorum at the deadline.
-   */
-  async #committed(change: MembershipChange, deadlineMs: number): Promise<void> {
-    while (!isDone(change, this.#options.applied())) {
-      if (this.#options.clock.now() >= deadlineMs) {
-        throw new MeshError(
-          'NoQuorum',
-          'no majority has confirmed the change yet, but it may still happen: check the status',
-        )
-      }
-      await this.#pause()
-    }
   }
 
   async #upgrade(deadlineMs: number): Promise<void> {
@@ -309,23 +285,29 @@ export class MembershipOperations {
   }
 
   async #transfer(to: string | undefined, deadlineMs: number): Promise<void> {
-    const { clock, driver, own } = this.#options
+    const { driver, own } = this.#options
     if (to === own) throw new MeshError('Precondition', `'${to}' leads already`)
     const { term } = driver.status()
     if (!driver.transferLeadership(to)) {
       const who = to === undefined ? 'no other voter can' : `'${to}' cannot`
       throw new MeshError('Precondition', `${who} take over: it must be a voter that has caught up`)
     }
-    for (;;) {
-      const { leader, term: now } = driver.status()
-      if (now > term && leader !== undefined && leader !== own) return
-      if (clock.now() >= deadlineMs) throw new MeshError('Timeout', 'no other node has taken over', notApplied)
+    const isTakenOver = ({ leader = own, term: now } = driver.status()) => now > term && leader !== own
+    if (await this.#until(isTakenOver, deadlineMs)) return
+    throw new MeshError('Timeout', 'no other node has taken over', notApplied)
+  }
+
+  /** Resolves with false if the condition does not hold by the deadline. */
+  async #until(holds: () => boolean, deadlineMs = Number.POSITIVE_INFINITY): Promise<boolean> {
+    while (!holds()) {
+      if (this.#options.clock.now() >= deadlineMs) return false
       await this.#pause()
     }
+    return true
   }
 
   async #pause(ms = POLL_MS): Promise<void> {
-    await new Promise<void>((resolve) => void this.#options.clock.setTimer(ms, resolve))
+    await pause(this.#options.clock, ms)
     if (this.#isStopped) throw stoppedError({ outcome: 'unknown' })
   }
 }
@@ -337,7 +319,7 @@ function subjectOf(change: MembershipChange): string {
 
 function isDone(change: MembershipChange, applied: Membership | undefined): boolean {
   if (applied === undefined || applied.votersOutgoing.length > 0) return false
-  const { voters, learners } = applied
+  const has = (members: readonly Member[]) => members.some(({ id }) => id === subjectOf(change))
   switch (change.type) {
     case 'addLearner':
       return isAmong(allMembers(applied), change.member)
@@ -346,11 +328,9 @@ function isDone(change: MembershipChange, applied: Membership | undefined): bool
         allMembers(applied).some((each) => isSameMember(each, member) && each.url === member.url),
       )
     case 'promote':
-      return voters.some(({ id }) => id === change.id) && !learners.some(({ id }) => id === change.id)
+      return has(applied.voters) && !has(applied.learners)
     case 'remove':
-      return ![...voters, ...learners, ...(change.reason ? [] : vanishedMembers(applied))].some(
-        ({ id }) => id === change.id,
-      )
+      return !has(allMembers(applied)) && (change.reason !== undefined || !has(vanishedMembers(applied)))
     case 'raise':
       return (applied.machineVersion ?? 0) >= change.machineVersion
   }

@@ -6,6 +6,7 @@
 
 import { allMembers, isAmong, isSameMember, type Member, memberIds, vanishedMembers } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import { pause } from '../base/clock.ts'
 import { stoppedError } from '../base/stopped.ts'
 import type { MemberCall } from '../peers/handshake.ts'
 import type { CallAnswer } from '../peers/member-calls.ts'
@@ -33,12 +34,10 @@ export class OwnMembership {
   readonly #options: MemberParts
   /** Answers a call while this node leads. */
   readonly #requests: MemberRequests
-  /** When this node last knew a leader, and when it may ask again. Monotonic milliseconds. */
+  /** When this node last knew a leader, in monotonic milliseconds. */
   #ledAtMs: number
-  #nextMs = Number.NEGATIVE_INFINITY
-  #failures = 0
-  #refusal: string | undefined
-  #logged: string | undefined
+  /** Undefined unless the last call has failed. This node asks again at `nextMs`. */
+  #failed: { count: number; nextMs: number; refusal?: string; logged?: string } | undefined
   #asking: Promise<void> | undefined
   #leaving: Promise<void> | undefined
   #isStopped = false
@@ -51,7 +50,7 @@ export class OwnMembership {
 
   /** Why the cluster has not added this node, or has not stored its address. */
   get refusal(): string | undefined {
-    return this.#refusal
+    return this.#failed?.refusal
   }
 
   /** Whether this learner does not ask to vote for now, because a voter with its heap would raise the memory alarm. */
@@ -68,9 +67,9 @@ export class OwnMembership {
     if (this.#asking !== undefined || this.#leaving !== undefined || this.#isStopped) return
     if (this.#isRemoved) onRemoved()
     if (!this.#hasRequest()) {
-      this.#reset()
+      this.#failed = undefined
       addresses.forgetHints()
-    } else if (clock.now() >= this.#nextMs) {
+    } else if (this.#failed === undefined || clock.now() >= this.#failed.nextMs) {
       this.#asking = this.#ask()
         .catch(onFatal)
         .finally(() => {
@@ -125,38 +124,31 @@ export class OwnMembership {
   #hasRequest(): boolean {
     const { addresses, clock, config, replica } = this.#options
     if (config.advertise === undefined) return false
-    const { membership } = replica.driver.status()
-    const [call, member] = [this.#call, this.#member]
+    const call = this.#call
     const isLeaderless = clock.now() - this.#ledAtMs >= LEADERLESS_MS
-    const listed = allMembers(membership).find((each) => isSameMember(each, member))
+    const listed = allMembers(replica.driver.status().membership).find((each) => isSameMember(each, this.#member))
     if (listed === undefined && call !== 'address') return true
     if (addresses.hasMoved) return true
-    if (membership === undefined) return isLeaderless
     if (listed === undefined || isLeaderless) return isLeaderless
     if (replica.hasOlderRules) return false
     const asksForOtherRole = call !== 'address' && (listed.joinsAs ?? call) !== call
     return replica.role.leader !== undefined && (listed.url !== config.advertise || asksForOtherRole)
   }
 
-  #reset(): void {
-    this.#failures = 0
-    this.#nextMs = Number.NEGATIVE_INFINITY
-    this.#refusal = undefined
-    this.#logged = undefined
-  }
-
   async #ask(): Promise<void> {
     const { clock, config, onRemoved } = this.#options
     const { isDone, refusal } = await this.#callLeader(this.#call)
     if (refusal?.code === 'Forbidden' && this.#leaving === undefined && !this.#isStopped) onRemoved()
-    if (isDone) return this.#reset()
-    this.#nextMs = clock.now() + Math.min(BACKOFF_MS * this.#failures++, BACKOFF_MS_MAX)
+    const failed = isDone ? undefined : (this.#failed ?? { count: 0, nextMs: 0 })
+    this.#failed = failed
+    if (failed === undefined) return
+    failed.nextMs = clock.now() + Math.min(BACKOFF_MS * failed.count++, BACKOFF_MS_MAX)
     // A node without a leader logs that by itself, unless it has only its options to go by.
     if (refusal === undefined || (refusal.code === 'NoQuorum' && !this.#isOutside)) return
-    this.#refusal = refusal.message
+    failed.refusal = refusal.message
     const mayPass = refusal.code === 'NoQuorum' || refusal.code === 'Timeout'
-    if (this.#isStopped || this.#logged === refusal.message || (mayPass && this.#failures < LOG_AFTER_FAILURES)) return
-    this.#logged = refusal.message
+    if (this.#isStopped || failed.logged === refusal.message || (mayPass && failed.count < LOG_AFTER_FAILURES)) return
+    failed.logged = refusal.message
     config.logger.warn('the cluster has not accepted this node or its address', { why: refusal.message })
   }
 
@@ -220,7 +212,7 @@ export class OwnMembership {
         const what = 'no leader has confirmed that this node has left, but it may still happen'
         throw new MeshError('NoQuorum', `${what}: ${refusal?.message ?? 'no answer'}`, { outcome: 'unknown' })
       }
-      await new Promise<void>((resolve) => void clock.setTimer(LEAVE_RETRY_MS, resolve))
+      await pause(clock, LEAVE_RETRY_MS)
     }
   }
 }
