@@ -6,6 +6,7 @@
  */
 import { type Mutation, mutate, type Patch } from '../simulation/mutation.ts'
 import { customerMutations } from './customers/mutations.ts'
+import { ignoreDialingMembers } from './empty-founders.ts'
 import { pauseMutations } from './paused-workers/mutations.ts'
 import { serviceMutations } from './services/mutations.ts'
 import type { FaultKind } from './swarm.ts'
@@ -184,11 +185,7 @@ const joins: readonly Mutation[] = [
     'clock.now() + waitMsOf(config)',
     'clock.now()',
   ]),
-  mutate('let empty founders ignore the members that dial them', 'a node that a member has dialed never bootstraps', [
-    'node/members/bootstrap-guard.ts',
-    'this.#knowsCluster = clusterId !== undefined',
-    'this.#knowsCluster = false',
-  ]),
+  ignoreDialingMembers,
   mutate('promote a learner without hearing from it', 'a learner that hangs is not promoted', [
     'node/members/membership-operations.ts',
     "change.type === 'remove' || change.type === 'promote'",

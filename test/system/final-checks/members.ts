@@ -1,5 +1,6 @@
 /** The faults after which a run ends: founders lose their disks, or a learner hangs just before its promotion. */
 import { Violation } from '../../simulation/violation.ts'
+import { wipeFounders } from '../empty-founders.ts'
 import type { MembershipWatch } from '../membership-watch.ts'
 import type { SimulatedNode } from '../node.ts'
 import { type CheckContext, cutOff } from './context.ts'
@@ -40,21 +41,11 @@ async function allVote({ leader, nodes, run }: CheckContext): Promise<void> {
 
 /** Two nodes start empty, with options that founders may have. One member reaches one of them. */
 async function losesFounders(context: MemberCheckContext): Promise<void> {
-  const { counts, members, network, nodes, random, run } = context
+  const { counts, network, nodes, random, run } = context
   const shuffled = random.shuffled(nodes)
   const [founders, others] = [shuffled.slice(0, 2), shuffled.slice(2)]
-  const listOf = (listed: readonly SimulatedNode[]) => Object.fromEntries(listed.map(({ id, url }) => [id, url]))
-  const cluster = listOf(random.chance(0.8) ? founders : nodes)
-  const join = [others[0]!.url]
   counts.lostFounders++
-  members.isFounderReachable = true
-  for (const node of founders) {
-    node.crash(random.chance(0.5))
-    node.wipe()
-    node.membership = random.pick<SimulatedNode['membership']>(
-      random.chance(0.8) ? [{ cluster }, { cluster, voter: true }] : [{ cluster, join }, { join }],
-    )
-  }
+  wipeFounders(context, founders, others[0]!)
   const heals = founders.flatMap((founder, i) =>
     others
       .slice(i === 0 ? 1 : 0)

@@ -3,7 +3,7 @@ import { readContents } from '../../../node/backup/contents.ts'
 import { GROUP } from '../../../node/core/core.ts'
 import { segmentNameIn } from '../../../node/machine/index.ts'
 import { Violation } from '../../simulation/violation.ts'
-import { EPOCH_MS } from '../node.ts'
+import { EPOCH_MS, type SimulatedNode } from '../node.ts'
 import { audit } from './audit.ts'
 import type { Ledger } from './ledger.ts'
 import { backUpDirectory, collect, partsOf, restoreSite } from './offline-tools.ts'
@@ -143,7 +143,11 @@ export async function rescue(world: World): Promise<void> {
   await world.traffic
   await production.caughtUp()
   await production.stop()
-  const { id, disk } = random.pick(production.nodes)
+  await rescueFrom(world, random.pick(production.nodes), ledgers)
+}
+
+export async function rescueFrom(world: World, { id, disk }: SimulatedNode, ledgers: Site['ledgers']): Promise<void> {
+  const { production, random } = world
   const backUpWith = (refer: boolean) =>
     backUpDirectory(world, id, disk.image(), { refer, acceptLoss: random.chance(0.7) })
   const first = await world.attempt(() => backUpWith(random.chance(0.3)))

@@ -21,6 +21,7 @@ export const minimumCoverage = {
   ownJoins: 80,
   vanishedMembers: 15,
   moves: 40,
+  lostFounders: 40,
   interruptedSteps: 90,
   upgrades: 34,
   referringBackups: 240,

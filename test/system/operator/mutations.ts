@@ -1,5 +1,6 @@
 /** The bugs that the simulated operator must detect. A worker applies them, and changes no file. */
 import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
+import { ignoreDialingMembers } from '../empty-founders.ts'
 import { ignoreDeadlines } from '../purger.ts'
 
 const FOLDER = 'node/bucket/claims/folder.ts'
@@ -182,4 +183,5 @@ export const mutations: readonly Mutation[] = [
     'job.isCancelled = false',
   ]),
   ignoreDeadlines,
+  ignoreDialingMembers,
 ]

@@ -33,7 +33,7 @@ import {
   resetNeedlessly,
   setUpLinks,
 } from './linking.ts'
-import { changeMember } from './members.ts'
+import { changeMember, loseFounders } from './members.ts'
 import { publish, startTraffic } from './publishers.ts'
 import { readAtOnce, readDuringOutages } from './readers.ts'
 import { SUCCEEDS } from './simulation.ts'
@@ -121,6 +121,8 @@ async function operate(world: World, memberRandom: Random): Promise<void> {
   const { production: site } = world
   const cluster = { network: site.network, nodes: site.nodes, random: world.random }
   await world.calmly(site, () => world.retry(SUCCEEDS, () => abandonPurge(cluster, () => site.process())))
+  if (site.nodes.length > 1 && world.random.chance(0.4))
+    await loseFounders(world).then(() => audit(world, world.production))
 }
 
 async function auditAll(world: World): Promise<void> {

@@ -3,13 +3,15 @@
  * cluster delivers a key's next message only after the previous one is acknowledged. So a start that follows the start of
  * a later message of its key is that of a delivery which the client no longer held.
  *
- * It runs on a healed cluster, since no client can know at once that a fault has ended its connection.
+ * The cluster is sound at first. Then each pause meets a fault of a node. The nemesis is not used, since it also ends
+ * connections silently, which no client can know at once.
  */
 import { sleep } from '../../../client/base/timeouts.ts'
 import type { Client, Message, StandardSchema } from '../../../client/index.ts'
 import { Violation } from '../../simulation/violation.ts'
 import { Actor } from '../actors.ts'
-import type { CheckContext, FinalCheck } from '../final-checks/context.ts'
+import { type CheckContext, cutOff, type FinalCheck } from '../final-checks/context.ts'
+import type { SimulatedNode } from '../node.ts'
 
 const QUEUE = 'keyed'
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -121,6 +123,7 @@ export const pausesWorkers: FinalCheck = async (context) => {
     await run(random.between(0.3, 0.6) * leaseMs)
     await disturb(context, random.pick(scene.workers), random.between(0.5, 2) * leaseMs)
   }
+  for (let left = leaseMs > 3_000 ? 0 : 3; left > 0; left--) await disturbDuringFault(context, scene)
   await run(leaseMs / 5)
   scene.isSending = false
   const isEmpty = () => {
@@ -147,6 +150,43 @@ async function disturb({ network, nodes, random, run, trace }: CheckContext, wor
   await run(ms)
   host.clock.resume()
   for (const heal of heals) heal()
+}
+
+/** Each returns the function that ends the fault. */
+const nodeFaults = {
+  crash(_, node) {
+    node.crash()
+    return () => node.start()
+  },
+  stop(_, node) {
+    const stopped = node.stop()
+    return () => void stopped.then(() => node.start())
+  },
+  pause(_, node) {
+    node.pause()
+    return () => node.resume()
+  },
+  isolate: (context, node) => cutOff(context, node, 'both'),
+} satisfies Record<string, (context: CheckContext, node: SimulatedNode) => () => void>
+
+/** The fault begins before or during the worker's pause, and ends during or after it. */
+async function disturbDuringFault(context: CheckContext, { leaseMs, workers }: Scene): Promise<void> {
+  const { leader, network, nodes, random, run, trace } = context
+  const kind = random.pick(Object.keys(nodeFaults) as (keyof typeof nodeFaults)[])
+  const node = (random.chance(0.5) && nodes.find(({ claimsToLead }) => claimsToLead)) || random.pick(nodes)
+  let isOver = false
+  network.scheduler.after(random.between(0, 1) * leaseMs, () => {
+    trace.note('nodeFault', node.id, kind)
+    const end = nodeFaults[kind](context, node)
+    network.scheduler.after(random.between(0.2, 1.5) * leaseMs, () => {
+      end()
+      isOver = true
+    })
+  })
+  await run(leaseMs / 2)
+  await disturb(context, random.pick(workers), random.between(0.5, 2) * leaseMs)
+  const isSound = () => isOver && leader() !== undefined && nodes.every(({ core }) => core?.replica.ready)
+  await run(DONE_WITHIN_MS, isSound)
 }
 
 function checkOrder({ starts }: Scene): void {
