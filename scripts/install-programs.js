@@ -14,7 +14,9 @@ const cache = path.join(root, 'node_modules/.cache')
 const installers = {
   // For the dashboard's tests, the tests with other programs, and the nemesis `clock`.
   debian() {
-    apt('amqp-tools chromium-headless-shell faketime fish haproxy iproute2 nftables prometheus systemd util-linux zsh')
+    apt(
+      'amqp-tools chromium chromium-headless-shell faketime fish haproxy iproute2 nftables prometheus systemd util-linux zsh',
+    )
     apt('python3-celery python3-pika python3-redis')
   },
   bucket: () => conda('seaweedfs-4.18', 'seaweedfs=4.18'),
