@@ -10,6 +10,7 @@ import { fieldsOf } from './thread/values.ts'
 
 export type { Role } from '../raft/index.ts'
 export type {
+  AmqpOptions,
   KafkaExternalOptions,
   KafkaOptions,
   OptionsByAdapter,

@@ -76,6 +76,10 @@ export class ReceivedRequest extends RequestReplyMessage implements RequestMessa
     this.#caller = caller
   }
 
+  static requestOf(message: ReceivedRequest): ParentRequest | undefined {
+    return message.#request
+  }
+
   handledAs(request: ParentRequest): void {
     this.#request = request
   }

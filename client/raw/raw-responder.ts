@@ -2,12 +2,12 @@
  * A responder for an adapter. Its requests are admitted, queued and cancelled like those of `client.respond`, but stay
  * encoded. A single reply is sent by the request's token (`RawClient.answer`), since it may come through another client.
  */
-import { Ending } from '../../wire/frames/requests.ts'
+import { Ending, WINDOW_BYTES } from '../../wire/frames/requests.ts'
 import { limits } from '../../wire/limits.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import type { RequestMessage } from '../message/message.ts'
-import type { ReceivedRequest } from '../message/request-reply-message.ts'
-import type { ByteBudget } from '../request/open-requests.ts'
+import { ReceivedRequest } from '../message/request-reply-message.ts'
+import type { ByteBudget, OpenRequest } from '../request/open-requests.ts'
 import { EncodedAnswer, repliedElsewhere } from '../request/reply.ts'
 import type { Responders } from '../request/responders.ts'
 import type { Subscription } from '../subscribe/subscription.ts'
@@ -19,11 +19,14 @@ export type RawRequest = Pick<RequestMessage, 'id' | 'topic' | 'deadline' | 'cal
 export type RawHandler = (
   request: RawRequest,
   message: Uint8Array,
-) => undefined | Promise<void> | Required<Pick<AsyncIterator<Uint8Array>, 'next' | 'return'>>
+) => Promise<void> | Required<Pick<AsyncIterator<Uint8Array>, 'next' | 'return'>>
 
 export interface RawRespondOptions {
   readonly concurrency: number | undefined
-  /** Counts the bytes of the requests that wait for a slot. A request that does not fit is declined. */
+  /**
+   * Counts the requests that wait for a slot, and the chunks that a stream keeps until its caller has read them. A request
+   * that does not fit is declined, and a stream that does not fit fails.
+   */
   readonly budget: ByteBudget
 }
 
@@ -45,9 +48,9 @@ export class RawResponder {
   ): Promise<RawResponder> {
     const responder = new RawResponder(responders, budget)
     const handle = (request: RequestMessage) => {
-      const message = LazyContent.takeBytes(request as ReceivedRequest)
-      budget.add(-message.length)
-      return answerOf(handler(request, message))
+      const open = ReceivedRequest.requestOf(request as ReceivedRequest) as OpenRequest
+      open.hold(0)
+      return answerOf(handler(request, LazyContent.takeBytes(open.message)), open)
     }
     responder.#subscription = await responders.respond({ name: pattern }, handle, { concurrency }, responder.#raw)
     return responder
@@ -81,12 +84,21 @@ export class RawResponder {
   }
 }
 
-function answerOf(handled: ReturnType<RawHandler>): unknown {
-  if (handled === undefined) return repliedElsewhere
+function answerOf(handled: ReturnType<RawHandler>, request: OpenRequest): unknown {
   if (handled instanceof Promise) return handled.then(() => repliedElsewhere)
   const next = async () => {
     const step = await handled.next()
-    return step.done ? step : { value: new EncodedAnswer(step.value) }
+    if (step.done) return step
+    // A stream keeps at most its window, and the chunk that fills it.
+    const mayKeep = Math.min(request.heldBytes, WINDOW_BYTES) + step.value.length
+    if (mayKeep > request.heldBytes && request.isOpen) {
+      if (!request.responder.raw!.budget.fits(mayKeep - request.heldBytes)) {
+        void handled.return()
+        throw new Error("the reply cannot be sent: too many chunks wait at the worker's node")
+      }
+      request.hold(mayKeep)
+    }
+    return { value: new EncodedAnswer(step.value) }
   }
   return { [Symbol.asyncIterator]: () => ({ next, return: () => handled.return() }) }
 }

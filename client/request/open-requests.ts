@@ -36,6 +36,8 @@ export class OpenRequest implements ParentRequest, Queued<OpenRequest> {
   claimedMs: number
   startMs = 0
   hasSlot = false
+  /** The bytes that the request has of the budget of an adapter's responder. */
+  #heldBytes = 0
   /** The responder's load when this handler began, if a learned limit counts it. Otherwise 0. */
   load = 0
   /** Set once the handler has begun. */
@@ -62,6 +64,15 @@ export class OpenRequest implements ParentRequest, Queued<OpenRequest> {
 
   get isOpen(): boolean {
     return this.at >= 0
+  }
+
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
+  hold(bytes: number): void {
+    this.responder.raw?.budget.add(bytes - this.#heldBytes)
+    this.#heldBytes = bytes
   }
 
   onCancel(callback: () => void): () => void {
@@ -100,14 +111,14 @@ export class OpenRequests {
   }
 
   add(request: OpenRequest): void {
-    request.responder.raw?.budget.add(LazyContent.bytesOf(request.message).length)
+    if (request.responder.raw !== undefined) request.hold(LazyContent.bytesOf(request.message).length)
     request.at = this.#all.push(request) - 1
     this.#byToken?.set(request.message.id, request)
   }
 
   remove(request: OpenRequest): void {
     request.responder.admission.leave(request)
-    request.responder.raw?.budget.add(-LazyContent.bytesOf(request.message).length)
+    if (request.responder.raw !== undefined) request.hold(0)
     const last = this.#all.pop()!
     if (last !== request) {
       this.#all[request.at] = last

@@ -1,5 +1,5 @@
 /** The node options that enable adapters. The package ships these types, so they must not depend on the adapters' code. */
-import type { AdapterOptions } from '../config/options.ts'
+import type { AmqpOptions } from './amqp/options.ts'
 import type { KafkaExternalOptions, KafkaOptions } from './kafka/options.ts'
 import type { RedisOptions, RedisSentinelOptions } from './redis/options.ts'
 import type { SqsOptions } from './sqs/options.ts'
@@ -8,9 +8,9 @@ import type { SqsOptions } from './sqs/options.ts'
 export interface OptionsByAdapter {
   /**
    * Opens a port for AMQP 0-9-1, the protocol of RabbitMQ's clients: `{ listen: 'host:port' }`. The usual port is 5672,
-   * or 5671 with TLS. Flag: `--amqp`. Default: no such port.
+   * or 5671 with TLS. Flags: `--amqp`, `--amqp-requests`. Default: no such port.
    */
-  readonly amqp?: AdapterOptions | undefined
+  readonly amqp?: AmqpOptions | undefined
   /**
    * Opens a port for Kafka's clients: `{ listen: 'host:port', advertise: 'host:port' }`. The usual port is 9092. Flags:
    * `--kafka`, `--kafka-advertise`. Default: no such port.
@@ -40,4 +40,4 @@ export interface OptionsByAdapter {
   readonly redisSentinel?: RedisSentinelOptions | undefined
 }
 
-export type { KafkaExternalOptions, KafkaOptions, RedisOptions, RedisSentinelOptions, SqsOptions }
+export type { AmqpOptions, KafkaExternalOptions, KafkaOptions, RedisOptions, RedisSentinelOptions, SqsOptions }

@@ -16,12 +16,14 @@ import type { OpenChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import { FrameWriter } from './codec/frame-writer.ts'
 import type { Table } from './codec/types.ts'
+import { compareRequests } from './compare-requests.ts'
 import { AmqpConnection } from './connection.ts'
 import { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { LocalReplies } from './methods/local-replies.ts'
 import { PendingWrites } from './methods/pending-writes.ts'
 import { StreamBuffers } from './methods/stream-buffers.ts'
 import { startMethod } from './negotiation.ts'
+import type { AmqpOptions } from './options.ts'
 import { awaitHeader } from './protocol-header.ts'
 import { NODE_REQUEST_BYTES_MAX } from './request-memory.ts'
 import { serverProperties } from './server-properties.ts'
@@ -33,20 +35,21 @@ import { openVirtualHost } from './virtual-host.ts'
  */
 const POLL_MS = 500
 
-export function createHandler(host: AdapterHost): ProtocolHandler {
+export function createHandler(host: AdapterHost<AmqpOptions>): ProtocolHandler {
   return new AmqpHandler(host)
 }
 
 class AmqpHandler implements ProtocolHandler {
-  readonly #host: AdapterHost
+  readonly #host: AdapterHost<AmqpOptions>
   readonly #connections = new Set<AmqpConnection>()
   readonly #serverProperties: Table
   readonly #openChannel: OpenChannel
   readonly #waitingRequests = new MemoryBudget(NODE_REQUEST_BYTES_MAX)
   /** Polling runs only while there are connections. */
   #stopPolling = () => {}
+  #stopComparing = () => {}
 
-  constructor(host: AdapterHost) {
+  constructor(host: AdapterHost<AmqpOptions>) {
     const { access, auditOf, config, countRefused, publicFacts, viewOf, cluster } = host
     this.#host = host
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
@@ -65,11 +68,17 @@ class AmqpHandler implements ProtocolHandler {
       countRefused,
       streamBuffers: new StreamBuffers(),
       pendingWrites: new PendingWrites(),
+      requestPatterns: host.options.requests ?? [],
+      replyStreams: { node: config.id, open: new Map() },
     }
     cluster.onStall(() => {
       for (const connection of this.#connections) connection.sendHeartbeat()
     })
     this.#openChannel = (context, number) => new Channel(context, number, services)
+  }
+
+  start(): void {
+    this.#stopComparing = compareRequests(this.#host)
   }
 
   serve(socket: Socket): void {
@@ -89,6 +98,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   async drain(graceMs: number): Promise<void> {
+    this.#stopComparing()
     await Promise.all([...this.#connections].map((connection) => connection.shutDown(graceMs)))
   }
 

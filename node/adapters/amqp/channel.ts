@@ -11,6 +11,7 @@ import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
 import { asAmqpError, errorCodeOf } from './errors.ts'
+import { RequestQueues } from './mapping/request-names.ts'
 import type { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { type ConsumerServices, Consumers } from './methods/consumers.ts'
 import { Exchanges } from './methods/exchanges.ts'
@@ -19,6 +20,7 @@ import { Publisher } from './methods/publisher.ts'
 import { Queues } from './methods/queues.ts'
 import { ReplyAddress } from './methods/reply-address.ts'
 import { AmqpTransaction } from './methods/transaction.ts'
+import { UnstoredPublishes } from './methods/unstored-publishes.ts'
 import { hostRemoved } from './virtual-host.ts'
 
 type Publish = Methods['basic.publish']
@@ -28,6 +30,8 @@ export interface ChannelServices
     Pick<AdapterHost, 'auditOf' | 'config' | 'countRefused' | 'publicFacts'> {
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies
+  /** The option `amqp.requests`. */
+  readonly requestPatterns: readonly string[]
 }
 
 /**
@@ -54,6 +58,7 @@ export class Channel implements ReceivingChannel {
   readonly #exchanges: Exchanges
   readonly #consumers: Consumers
   readonly #publisher: Publisher
+  readonly #unstored: UnstoredPublishes
   /** The channel's transaction. Undefined until the client selects transaction mode with `tx.select`. */
   #transaction: AmqpTransaction | undefined
   /** The AMQP methods that have arrived while a synchronous method was running. They run after it has completed. */
@@ -71,10 +76,17 @@ export class Channel implements ReceivingChannel {
     this.#context = context
     this.#raw = RawClient.of(context.client)
     this.#replies = new ReplyAddress(host, this.#raw, localReplies)
-    this.#queues = new Queues(host, this.#raw, services, unknown, context.deletions)
+    const requestQueues = new RequestQueues(host, services.requestPatterns, publicFacts)
+    this.#queues = new Queues(host, this.#raw, services, unknown, context.deletions, requestQueues)
     this.#exchanges = new Exchanges(host, this.#raw, publicFacts, auditOf)
-    this.#consumers = new Consumers(context, this.#raw, services, number, this.#replies)
+    this.#consumers = new Consumers(context, this.#raw, services, number, this.#replies, requestQueues)
     this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies)
+    const parts = { publisher: this.#publisher, consumers: this.#consumers, replyAddress: this.#replies, requestQueues }
+    this.#unstored = new UnstoredPublishes(context, this.#raw, services.replyStreams, parts)
+  }
+
+  isUnstored(publish: Publish): boolean {
+    return this.#unstored.takes(publish)
   }
 
   isPartOfDraining(publish: Publish): boolean {
@@ -101,6 +113,7 @@ export class Channel implements ReceivingChannel {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#transaction?.rollBack()
+    this.#unstored.close()
     await this.#consumers.close().finally(() => this.#pendingWrites.remove(this.#raw))
     this.#publisher.checkNoneLost()
   }
@@ -114,9 +127,9 @@ export class Channel implements ReceivingChannel {
         case 'basic.ack':
           return this.#settle(method.deliveryTag, method.multiple, 'ack')
         case 'basic.nack':
-          return this.#settle(method.deliveryTag, method.multiple, method.requeue ? 'requeue' : 'reject')
+          return this.#settle(method.deliveryTag, method.multiple, method.requeue ? 'retry' : 'reject')
         case 'basic.reject':
-          return this.#settle(method.deliveryTag, false, method.requeue ? 'requeue' : 'reject')
+          return this.#settle(method.deliveryTag, false, method.requeue ? 'retry' : 'reject')
         default:
           return this.#synchronously(this.#reply(method))
       }
@@ -168,6 +181,7 @@ export class Channel implements ReceivingChannel {
   #send(method: Publish, content: Content): undefined | Promise<void> {
     try {
       const publication = this.#publisher.prepare(method, content)
+      if (this.#unstored.takes(method)) return this.#unstored.send(publication, this.#transaction)
       if (this.#transaction !== undefined) return void this.#transaction.publish(publication)
       this.#pendingWrites.add(this.#raw)
       return this.#publisher.send(publication).catch((error: unknown) => {
@@ -183,7 +197,7 @@ export class Channel implements ReceivingChannel {
     throw error
   }
 
-  #settle(tag: number, multiple: boolean, settlement: 'ack' | 'requeue' | 'reject'): void {
+  #settle(tag: number, multiple: boolean, settlement: 'ack' | 'retry' | 'reject'): void {
     const deliveries = this.#consumers.unacknowledged.take(tag, multiple)
     if (this.#transaction !== undefined) this.#transaction.settle(deliveries, settlement)
     else for (const [, delivery] of deliveries) this.#consumers.settle(delivery, settlement)
@@ -226,7 +240,7 @@ export class Channel implements ReceivingChannel {
         return await this.#consumers.cancel(method)
       case 'basic.get':
         this.#hasConsumed = true
-        return await this.#consumers.get(this.#queues.resolve(method.queue), method)
+        return await this.#consumers.get(this.#queues.resolveStoring(method.queue, method.name), method)
       case 'basic.recover':
       case 'basic.recover-async':
         return await this.#recover(method)

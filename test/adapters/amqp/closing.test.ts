@@ -188,6 +188,8 @@ it('a close fails if a publish without a confirm was lost', async () => {
     config: {} as AdapterHost['config'],
     streamBuffers: new StreamBuffers(),
     pendingWrites: new PendingWrites(),
+    requestPatterns: [],
+    replyStreams: { node: 'n1', open: new Map() },
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),
     auditOf: () => undefined,

@@ -45,14 +45,22 @@ describe('A transaction', () => {
       body: chunk.subarray(encoded.length, encoded.length + 4),
     }
     const method = { name: 'basic.publish', exchange: '', routingKey: 'q', mandatory: true, immediate: false } as const
-    const { headers = {} } = readProperties(content.properties)
+    const properties = readProperties(content.properties)
     const bytes = messageOf(root, content)
-    const copy = detached({ method, content, forwarded: content, keys: ['q'], headers, bytes, attributes: undefined })
+    const copy = detached({
+      method,
+      content,
+      forwarded: content,
+      keys: ['q'],
+      properties,
+      bytes,
+      attributes: undefined,
+    })
     const views = [
       copy.bytes,
       ...Object.values(copy.content),
       ...Object.values(copy.forwarded),
-      copy.headers.raw as Uint8Array,
+      copy.properties.headers!.raw as Uint8Array,
     ]
     expect(views.map((view) => view.buffer.byteLength <= bytes.length)).toEqual(Array(6).fill(true))
     expect(Buffer.from(copy.content.body).toString()).toBe('body')

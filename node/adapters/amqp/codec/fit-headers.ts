@@ -5,6 +5,9 @@
  */
 import { editHeaders, headerSizes } from './properties.ts'
 
+/** The header that tells a worker who has sent a request. It is omitted last, or a caller could push it out. */
+export const CALLER_HEADER = 'x-caller'
+
 /**
  * The size limit for the header `x-omitted-headers`, which lists the names of omitted headers. The limit ensures that
  * this header and all non-header properties fit into the smallest frame that a client may negotiate.
@@ -23,7 +26,8 @@ export function fitHeaders(properties: Uint8Array, bytesMax: number): Uint8Array
   let count = 0
   let namesBytes = 0
   let keptBytes = properties.length
-  for (const [name, size] of [...headerSizes(properties)].sort(([, a], [, b]) => b - a)) {
+  const rankOf = ([name, size]: readonly [string, number]) => (name === CALLER_HEADER ? 0 : size)
+  for (const [name, size] of [...headerSizes(properties)].sort((a, b) => rankOf(b) - rankOf(a))) {
     if (keptBytes + NOTICE_BYTES + namesBytes <= bytesMax) break
     omitted[name] = undefined
     count++

@@ -15,7 +15,7 @@ import { headersOf, tableOf } from './headers.ts'
 import { withDeadLetterRecords } from './x-death.ts'
 
 export interface Delivered {
-  readonly id: string
+  readonly id?: string
   readonly row: Pick<IncomingDelivery, 'message' | 'topic' | 'wallMs' | 'priority' | 'deaths'>
 }
 
@@ -41,19 +41,23 @@ function isEqual(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 function keptOf(host: Namespace, properties: Uint8Array): Uint8Array {
-  const { contentType, contentEncoding, headers, correlationId, replyTo } = readProperties(properties)
+  const given = readProperties(properties)
+  const { headers, correlationId, replyTo } = given
   const values = headers && headersOf(headers)
-  // If the body has a content encoding such as gzip, which the SDK cannot decode, its content type is not stored. An
-  // SDK handler then gets the raw bytes.
-  const isPlain = contentEncoding === undefined || plainEncodings.has(contentEncoding.toLowerCase())
+  const contentType = plainContentTypeOf(given)
   // The encoded AMQP properties must be the first field of the stored properties, where `protocolPartsOf` reads them.
   const kept: Mutable<MessageProperties> & { [PROTOCOL]: Uint8Array } = { [PROTOCOL]: properties }
-  if (contentType !== undefined && isPlain) kept.contentType = contentType
+  if (contentType !== undefined) kept.contentType = contentType
   if (correlationId !== undefined) kept.correlationId = correlationId
   // The reply queue's full name is stored, because an SDK handler passes `replyTo` to `client.queue`.
   if (replyTo !== undefined) kept.replyTo = host.fullName(replyTo)
   if (values !== undefined && Object.keys(values).length > 0) kept.headers = values
   return encodeProperties(kept)
+}
+
+/** Undefined if the body has a content encoding such as gzip, which the SDK cannot decode. It then gets the raw bytes. */
+export function plainContentTypeOf({ contentType, contentEncoding }: Properties): string | undefined {
+  return contentEncoding === undefined || plainEncodings.has(contentEncoding.toLowerCase()) ? contentType : undefined
 }
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }

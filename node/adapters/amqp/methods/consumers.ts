@@ -2,7 +2,7 @@
 
 import {
   accepted,
-  type ForwardedDelivery,
+  ForwardedDelivery,
   type RawClient,
   type RawConsumer,
   type RawDelivery,
@@ -18,31 +18,40 @@ import { isStillEmpty, looksEmpty } from '../../shared/empty-polls.ts'
 import type { SessionView } from '../../shared/session-view.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
-import type { Method, Methods } from '../codec/types.ts'
+import type { Content, Method, Methods } from '../codec/types.ts'
 import { hasCode, named, notForStreams, notFound, ofQueue } from '../errors.ts'
 import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
 import { deliveredContent, hasDeliveryCount, originOf } from '../mapping/delivery.ts'
 import { generatedName } from '../mapping/generated-name.ts'
+import type { RequestQueues } from '../mapping/request-names.ts'
 import { readStreamConsumer } from '../mapping/stream-arguments.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
+import { JobReports } from './job-reports.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
+import type { ReplyStream } from './reply-stream.ts'
+import { RequestConsumer, RequestDelivery, WORKER_LEFT } from './request-consumer.ts'
 import type { StreamBuffers } from './stream-buffers.ts'
 import { StreamConsumer, type StreamDelivery } from './stream-consumer.ts'
 import { StreamReader, streamBehind } from './stream-reader.ts'
 import { streamRegistration } from './stream-registration.ts'
 import { Unacknowledged } from './unacknowledged.ts'
+import type { ReplyStreams } from './worker-replies.ts'
 
-/** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
-export type AmqpSettlement = 'ack' | 'reject' | 'requeue'
+/**
+ * How a delivery is settled. `requeue` returns the message to its position in the queue. `retry` is a requeue that the
+ * client has asked for, which first waits if the queue has the setting `retry`.
+ */
+export type AmqpSettlement = 'ack' | 'reject' | 'requeue' | 'retry'
 
-export type OpenDelivery = ForwardedDelivery | StreamDelivery
+export type OpenDelivery = ForwardedDelivery | StreamDelivery | RequestDelivery
 
 const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   ack: accepted,
   reject: { outcome: SettleOutcome.rejected, ms: 0 },
   // A requeue counts as a failed attempt, so it counts toward `x-delivery-limit` (meshmq's `maxAttempts`).
   requeue: { outcome: SettleOutcome.released, ms: 0 },
+  retry: { outcome: SettleOutcome.failed, ms: 0 },
 }
 
 const NO_ACK_PREFETCH = 1_000
@@ -60,10 +69,12 @@ interface DeliverySettings {
 export interface ConsumerServices extends Pick<AdapterHost, 'viewOf' | 'cluster'> {
   readonly streamBuffers: StreamBuffers
   readonly pendingWrites: PendingWrites
+  readonly replyStreams: ReplyStreams
 }
 
 export class Consumers {
   readonly unacknowledged = new Unacknowledged<OpenDelivery>()
+  readonly reports: JobReports
   readonly #context: ChannelContext
   readonly #raw: RawClient
   readonly #services: ConsumerServices
@@ -72,12 +83,17 @@ export class Consumers {
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, RawConsumer>()
   readonly #streamConsumers = new Map<string, StreamConsumer>()
+  readonly #requestQueues: RequestQueues
+  readonly #requestConsumers = new Map<string, RequestConsumer>()
+  readonly #replyStreams = new Set<ReplyStream>()
+  /** The tag of a consumer without acknowledgements, by the full name of its queue. */
+  readonly #noAckTags = new Map<string, string>()
   readonly #ackTimeouts: AckTimeouts<OpenDelivery>
   /** The prefetch for new consumers. 0 means no limit. */
   #prefetch = 0
   #lastTag = 0
-  /** True while the consumers of the channel share a prefetch limit (`basic.qos` with `global`). */
-  #isLimited = false
+  /** The prefetch limit that the consumers of the channel share (`basic.qos` with `global`), or 0. */
+  #sharedPrefetch = 0
 
   constructor(
     context: ChannelContext,
@@ -85,7 +101,10 @@ export class Consumers {
     services: ConsumerServices,
     number: number,
     replies: ReplyAddress,
+    requestQueues: RequestQueues,
   ) {
+    this.reports = new JobReports(context.uncommitted)
+    this.#requestQueues = requestQueues
     this.#services = services
     this.#view = services.viewOf(raw.session)
     this.#number = number
@@ -99,6 +118,10 @@ export class Consumers {
     )
   }
 
+  get #isLimited(): boolean {
+    return this.#sharedPrefetch > 0
+  }
+
   async limit({ prefetchSize, prefetchCount, global }: Methods['basic.qos']): Promise<Method> {
     if (prefetchSize !== 0) throw new AmqpError(540, `prefetch_size!=0 (${prefetchSize})`)
     if (!global) this.#prefetch = prefetchCount
@@ -110,8 +133,9 @@ export class Consumers {
   /** `queue` is the method's queue name, or the last declared queue if that name was empty. */
   async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
-    if (this.#consumers.has(consumerTag) || this.#streamConsumers.has(consumerTag))
+    if ([this.#consumers, this.#streamConsumers, this.#requestConsumers].some((each) => each.has(consumerTag)))
       throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
+    if (this.#requestQueues.has(queue)) return await this.#consumeRequests(queue, consumerTag, method)
     const { noAck } = method
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
     const most = limits.consumerPrefetchMax
@@ -137,18 +161,20 @@ export class Consumers {
       throw ofQueue(this.#context.host, error, source)
     })
     this.#consumers.set(consumerTag, consumer)
+    if (noAck) this.#noAckTags.set(name, consumerTag)
     if (queue === REPLY_TO) this.#receiveLocalReplies(consumerTag, source)
     return { name: 'basic.consume-ok', consumerTag }
   }
 
   /** The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
   async cancel({ consumerTag }: Methods['basic.cancel']): Promise<Method> {
+    this.#requestConsumers.get(consumerTag)?.cancel()
+    this.#requestConsumers.delete(consumerTag)
     this.#streamConsumers.get(consumerTag)?.close()
     this.#streamConsumers.delete(consumerTag)
     const consumer = this.#consumers.get(consumerTag)
     await consumer?.cancel()
-    this.#consumers.delete(consumerTag)
-    if (this.#replies.isQueue(consumer?.queue)) this.#replies.close()
+    this.#forget(consumerTag)
     return { name: 'basic.cancel-ok', consumerTag }
   }
 
@@ -171,8 +197,24 @@ export class Consumers {
   }
 
   settle(delivery: OpenDelivery, settlement: AmqpSettlement): void {
+    if (delivery instanceof RequestDelivery)
+      return delivery.end(settlement === 'ack' ? 'ack' : settlement === 'requeue' ? 'lost' : 'reject')
     this.#services.pendingWrites.add(this.#raw)
-    delivery.end(settlements[settlement])
+    // The cluster would also back off for a queue that has only `maxAttempts`, but RabbitMQ's clients expect no delay.
+    const isPrompt = settlement === 'retry' && !this.#hasRetry(delivery)
+    delivery.end(this.reports.complete(delivery, settlements[isPrompt ? 'requeue' : settlement]))
+    this.reports.forget(delivery)
+  }
+
+  #hasRetry(delivery: OpenDelivery): boolean {
+    return delivery instanceof ForwardedDelivery && this.#view.queueInfo(delivery.queue)?.retry !== undefined
+  }
+
+  /** Gives the reply of a call to this channel's consumer of the queue, if it has one without acknowledgements. */
+  deliverReply(queue: string, reply: Content): boolean {
+    const consumerTag = this.#noAckTags.get(this.#context.host.fullName(queue))
+    if (consumerTag !== undefined) this.#deliverUnstored(consumerTag, queue, reply)
+    return consumerTag !== undefined
   }
 
   /** Resolves when the cluster has applied all settlements so far. */
@@ -186,11 +228,15 @@ export class Consumers {
     this.#replies.close()
     for (const consumer of this.#streamConsumers.values()) consumer.close()
     this.#streamConsumers.clear()
+    for (const consumer of this.#requestConsumers.values()) consumer.cancel()
+    this.#requestConsumers.clear()
+    for (const stream of this.#replyStreams) stream.abandon(WORKER_LEFT)
     const consumers = [...this.#consumers.values()]
     this.#consumers.clear()
     await Promise.all(consumers.map((consumer) => consumer.close()))
     // Requeue the remaining deliveries. They came from `basic.get`, or from consumers that were cancelled earlier.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
+    this.#raw.flush()
     await this.#raw.settled()
     // The channel's prefetch limit is removed, since a later channel may reuse the channel number.
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
@@ -203,6 +249,49 @@ export class Consumers {
     if (!this.#raw.isIdle || !looksEmpty(this.#view, name)) return false
     await pendingWrites.applied()
     return await isStillEmpty(cluster, this.#view, name).catch(() => false)
+  }
+
+  async #consumeRequests(queue: string, consumerTag: string, method: Methods['basic.consume']): Promise<Method> {
+    const { noAck, exclusive, arguments: table } = method
+    if (exclusive)
+      throw new AmqpError(
+        406,
+        `exclusive consumers not supported by request ${named(this.#context.host, 'queue', queue)}`,
+      )
+    const ackTimeoutMs = ackTimeoutOf({}, table)
+    const consumer = new RequestConsumer(this.#context, this.#raw, {
+      pattern: this.#requestQueues.patternOf(queue),
+      prefetch: noAck ? 0 : Math.min(this.#prefetch || this.#sharedPrefetch, this.#sharedPrefetch || this.#prefetch),
+      streams: this.#services.replyStreams,
+      ofChannel: this.#replyStreams,
+      deliver: (routingKey, content, delivery) => {
+        const deliveryTag = this.#deliverUnstored(consumerTag, routingKey, content)
+        if (noAck) delivery.end('ack')
+        else this.#track(deliveryTag, delivery, ackTimeoutMs)
+      },
+      cancelled: () => {
+        this.#requestConsumers.delete(consumerTag)
+        if (this.#context.supportsCancelNotify) this.#context.send({ name: 'basic.cancel', consumerTag, noWait: true })
+      },
+    })
+    await consumer.begin()
+    this.#requestConsumers.set(consumerTag, consumer)
+    return { name: 'basic.consume-ok', consumerTag }
+  }
+
+  /** Returns the delivery tag. */
+  #deliverUnstored(consumerTag: string, routingKey: string, content: Content): number {
+    const deliveryTag = ++this.#lastTag
+    const method = {
+      name: 'basic.deliver',
+      consumerTag,
+      deliveryTag,
+      redelivered: false,
+      exchange: '',
+      routingKey,
+    } as const
+    this.#context.send(method, content)
+    return deliveryTag
   }
 
   async #consumeStream(
@@ -288,7 +377,7 @@ export class Consumers {
   }
 
   async #limitChannel(prefetch: number): Promise<void> {
-    this.#isLimited = prefetch > 0
+    this.#sharedPrefetch = prefetch
     await this.#raw.command({ type: 'limitChannel', channel: this.#number, prefetch })
   }
 
@@ -332,9 +421,16 @@ export class Consumers {
    * lost session closes the whole connection instead.
    */
   #cancelled(consumerTag: string, { code }: MeshError): void {
-    if (this.#replies.isQueue(this.#consumers.get(consumerTag)?.queue)) this.#replies.close()
-    if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#context.supportsCancelNotify) return
+    if (!this.#forget(consumerTag) || code !== 'Cancelled' || !this.#context.supportsCancelNotify) return
     this.#context.send({ name: 'basic.cancel', consumerTag, noWait: true })
+  }
+
+  /** Returns false if the channel has no such consumer of a queue. */
+  #forget(consumerTag: string): boolean {
+    const queue = this.#consumers.get(consumerTag)?.queue
+    if (this.#replies.isQueue(queue)) this.#replies.close()
+    if (queue !== undefined && this.#noAckTags.get(queue) === consumerTag) this.#noAckTags.delete(queue)
+    return this.#consumers.delete(consumerTag)
   }
 
   #receiveLocalReplies(consumerTag: string, address: string): void {
@@ -343,16 +439,8 @@ export class Consumers {
       // Once the requester's socket has been congested, all further direct replies go through its reply queue. That
       // keeps them in order.
       isSlow ||= this.#context.isCongested
-      if (isSlow) return false
-      const fields = {
-        consumerTag,
-        deliveryTag: ++this.#lastTag,
-        redelivered: false,
-        exchange: '',
-        routingKey: address,
-      }
-      this.#context.send({ name: 'basic.deliver', ...fields }, reply)
-      return true
+      if (!isSlow) this.#deliverUnstored(consumerTag, address, reply)
+      return !isSlow
     })
   }
 

@@ -36,7 +36,8 @@ export interface Publication {
   readonly forwarded: Content
   /** The routing key, and the keys in the headers `CC` and `BCC`. */
   readonly keys: readonly string[]
-  readonly headers: Table
+  /** The decoded properties of `content`. */
+  readonly properties: Properties
   readonly bytes: Uint8Array
   readonly attributes: MessageAttributes | undefined
 }
@@ -47,6 +48,8 @@ const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 
  * the channel's later methods until it has finished.
  */
 const KNOWN_MAX = 1_000
+
+const noConfirm = () => {}
 
 export class Publisher {
   readonly #context: ChannelContext
@@ -120,7 +123,30 @@ export class Publisher {
       properties: delayMs === undefined ? visible : withElapsedDelay(visible, delayMs),
     }
     const attributes = attributesOf(method, properties, delayMs)
-    return { method, content, forwarded, keys, headers, bytes: messageOf(host, forwarded), attributes }
+    return { method, content, forwarded, keys, properties, bytes: messageOf(host, forwarded), attributes }
+  }
+
+  /** Encodes the reply to a call of this channel. Its properties are the responder's, so none of them routes it. */
+  prepareReply(queue: string, content: Content): Publication {
+    const method = { exchange: '', routingKey: queue, mandatory: false, immediate: false }
+    const [properties, bytes] = [readProperties(content.properties), messageOf(this.#context.host, content)]
+    return { method, content, forwarded: content, keys: [queue], properties, bytes, attributes: undefined }
+  }
+
+  /** Like `send`, without a confirm. A reply that cannot be stored now is lost, and its caller times out. */
+  async sendReply(publication: Publication): Promise<void> {
+    if (this.#replyLocally(publication)) return
+    await this.#store(publication, false).catch((error: unknown) => {
+      if (!isTemporary(error)) throw publishError(this.#context.host, error, '')
+    })
+  }
+
+  /** Numbers a publish that is not stored, and returns the function that confirms it. */
+  nextConfirm(): () => void {
+    const confirms = this.#confirms
+    if (confirms === undefined) return noConfirm
+    const number = confirms.next()
+    return () => confirms.store(number)
   }
 
   /** Resolves when the cluster has stored or rejected the message. Rejects with AmqpError if the channel must close. */
@@ -262,10 +288,10 @@ export class Publisher {
    * Returns the headers by which exchanges route the message: its own, plus one for each property (such as the message
    * id) that a consistent-hash exchange hashes.
    */
-  #routedHeaders({ headers, content }: Publication): Table {
+  #routedHeaders({ properties }: Publication): Table {
+    const { headers = {} } = properties
     const hashed = hashedProperties.filter(({ header }) => this.#publicFacts.hashesHeader(header))
     if (hashed.length === 0) return headers
-    const properties = readProperties(content.properties)
     return {
       ...headers,
       ...Object.fromEntries(hashed.map(({ header, property }) => [header, properties[property] ?? null])),
@@ -312,8 +338,7 @@ export function detached(publication: Publication): Publication {
   const content = { properties: new Uint8Array(publication.content.properties), body }
   const isEdited = publication.forwarded.properties !== publication.content.properties
   const forwarded = isEdited ? { properties: new Uint8Array(publication.forwarded.properties), body } : content
-  const { headers = {} } = readProperties(content.properties)
-  return { ...publication, bytes, content, forwarded, headers }
+  return { ...publication, bytes, content, forwarded, properties: readProperties(content.properties) }
 }
 
 /** Returns a publish destination that reaches the named queues and streams in the virtual host `/`. */

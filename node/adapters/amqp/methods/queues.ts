@@ -23,6 +23,7 @@ import {
   chosenSettings,
   readDeclaration,
 } from '../mapping/queue-arguments.ts'
+import { isRequestReplyAddress, type RequestQueues } from '../mapping/request-names.ts'
 import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
@@ -47,6 +48,7 @@ export class Queues {
   readonly #view: SessionView
   readonly #unknown: UnknownArguments
   readonly #deletions: PendingDeletions
+  readonly #requestQueues: RequestQueues | undefined
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
@@ -56,7 +58,9 @@ export class Queues {
     services: Services,
     unknown: UnknownArguments,
     deletions: PendingDeletions,
+    requestQueues?: RequestQueues,
   ) {
+    this.#requestQueues = requestQueues
     this.#host = host
     this.#services = services
     this.#publicFacts = services.publicFacts
@@ -72,10 +76,29 @@ export class Queues {
     return this.#last
   }
 
+  /** Like `resolve`, for a method that needs a queue with messages. Throws AmqpError 406 for a request queue. */
+  resolveStoring(given: string, method: Method['name']): string {
+    const queue = this.resolve(given)
+    if (!this.#standsForRequests(queue)) return queue
+    throw new AmqpError(406, `${method} not supported by request ${named(this.#host, 'queue', queue)}`)
+  }
+
+  /** False for a name that a real queue still has, so that an operator can empty that queue. */
+  #standsForRequests(queue: string): boolean {
+    return (
+      this.#requestQueues?.has(queue) === true && this.#publicFacts.kindOf(this.#host.fullName(queue)) === undefined
+    )
+  }
+
   async declare(method: Methods['queue.declare']): Promise<Method> {
     const given = method.queue.replaceAll(/[\r\n]/g, '')
     // Some frameworks declare the pseudo-queue of direct reply-to at their start. RabbitMQ reports one consumer for it.
     if (given === REPLY_TO) return { name: 'queue.declare-ok', queue: given, messageCount: 0, consumerCount: 1 }
+    if (this.#requestQueues?.has(given) || (method.passive && isRequestReplyAddress(given))) {
+      this.#requestQueues?.checkUnused(given)
+      this.#last = given
+      return { name: 'queue.declare-ok', queue: given, messageCount: 0, consumerCount: 0 }
+    }
     // Declaring a direct reply-to address is always passive. Responders do it to check that the requester is connected.
     const isPassive = method.passive || isReplyAddress(given)
     const queue = isPassive || given !== '' ? given : generatedName('amq.gen')
@@ -89,7 +112,7 @@ export class Queues {
 
   async bind({ queue, exchange, routingKey, arguments: table }: Methods['queue.bind']): Promise<Method> {
     checkNotDefault(exchange)
-    const to = this.resolve(queue)
+    const to = this.resolveStoring(queue, 'queue.bind')
     const key = this.#keyOf(queue, routingKey)
     const binding = { queue: this.#host.fullName(to), ...sourceOf(this.#host, exchange, key, table) }
     await this.#raw.command({ type: 'bindExchange', ...binding }).catch(async (error: unknown) => {
@@ -115,6 +138,7 @@ export class Queues {
 
   async purge({ queue: name }: Methods['queue.purge']): Promise<Method> {
     const queue = this.resolve(name)
+    if (this.#standsForRequests(queue)) return { name: 'queue.purge-ok', messageCount: 0 }
     const purged = await this.#raw
       .command({ type: 'purgeQueue', queue: this.#host.fullName(queue) })
       .catch((error: unknown) => {
@@ -129,6 +153,7 @@ export class Queues {
 
   async delete({ queue: name, ifUnused, ifEmpty }: Methods['queue.delete']): Promise<Method> {
     const queue = this.resolve(name)
+    if (this.#standsForRequests(queue)) return { name: 'queue.delete-ok', messageCount: 0 }
     const conditions = { ifEmpty, ifUnused }
     const command = { type: 'deleteQueue', queue: this.#host.fullName(queue), ...conditions } as const
     // `countQueue` and `deleteQueue` are applied back to back, so the count is the number of deleted messages.

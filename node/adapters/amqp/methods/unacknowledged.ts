@@ -11,6 +11,10 @@ export class Unacknowledged<Delivery> {
     return this.#open.values()
   }
 
+  get(tag: number): Delivery | undefined {
+    return this.#open.get(tag)
+  }
+
   add(tag: number, delivery: Delivery): void {
     this.#open.set(tag, delivery)
   }

@@ -1,0 +1,97 @@
+/** The calls of a channel. A publish to a request queue is a request, and its `reply_to` gets exactly one reply. */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { errorFieldsOf } from '../../shared/call-errors.ts'
+import { jsonOf } from '../../shared/json.ts'
+import type { ChannelContext } from '../channel-context.ts'
+import { AmqpError } from '../codec/errors.ts'
+import { editProperties, writeProperties } from '../codec/properties.ts'
+import type { Content } from '../codec/types.ts'
+import { contentOf } from '../mapping/message.ts'
+import type { Publication } from './publisher.ts'
+import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
+
+/** The timeout of a request without `expiration`, milliseconds. */
+const TIMEOUT_MS = 30_000
+/** It is no type of JSON, since Spring's converters would make an empty answer of the error. */
+const ERROR_CONTENT_TYPE = 'application/x-meshmq-error'
+
+/** The two ways to a caller's reply queue. */
+export interface ReplyRoutes {
+  /** Returns false unless the channel itself consumes the queue, without acknowledgements. */
+  deliver(queue: string, reply: Content): boolean
+  /** Publishes as the caller, so that a `reply_to` gives no permission. Never rejects. */
+  publish(queue: string, reply: Content): Promise<void>
+}
+
+export class Calls {
+  readonly #context: ChannelContext
+  readonly #raw: RawClient
+  readonly #address: ReplyAddress
+  readonly #routes: ReplyRoutes
+  #closing: AbortController | undefined
+
+  constructor(context: ChannelContext, raw: RawClient, address: ReplyAddress, routes: ReplyRoutes) {
+    this.#context = context
+    this.#raw = raw
+    this.#address = address
+    this.#routes = routes
+  }
+
+  /** Returns the function that makes the call. Throws AmqpError 406 if the message has no `reply_to`. */
+  prepare(topic: string, { method, properties, attributes, bytes }: Publication): () => void {
+    const { replyTo, correlationId } = properties
+    if (!replyTo)
+      throw new AmqpError(406, `the request queue '${method.routingKey}' stores nothing, so a message needs reply_to`)
+    const queue = replyTo === REPLY_TO ? this.#address.address! : replyTo
+    return () => {
+      this.#closing ??= new AbortController()
+      const replying = this.#raw.request(topic, bytes, attributes?.ttlMs || TIMEOUT_MS, this.#closing.signal)
+      void this.#answer(replying, queue, correlationId)
+    }
+  }
+
+  /** Cancels the calls that wait for their replies. */
+  close(): void {
+    this.#closing?.abort()
+  }
+
+  async #answer(replying: Promise<Uint8Array>, queue: string, correlationId: string | undefined): Promise<void> {
+    let reply: Content
+    try {
+      reply = this.#resultOf(await replying, correlationId)
+    } catch (error) {
+      reply = errorReply(error as MeshError, correlationId)
+    }
+    if (this.#closing!.signal.aborted || this.#routes.deliver(queue, reply)) return
+    const memory = this.#context.requestMemory
+    if (!memory.fits(sizeOf(reply))) {
+      const text = 'the reply was dropped, since too many others wait to be stored'
+      reply = errorReply(new MeshError('Connection', text, { outcome: 'unknown' }), correlationId)
+    }
+    const bytes = sizeOf(reply)
+    memory.add(bytes)
+    await this.#routes.publish(queue, reply)
+    memory.add(-bytes)
+  }
+
+  #resultOf(message: Uint8Array, correlationId: string | undefined): Content {
+    const { host } = this.#context
+    try {
+      const { properties, body } = contentOf(host, { row: { message, topic: '', wallMs: Date.now() } })
+      return { properties: editProperties(properties, { correlationId, type: 'result' }), body }
+    } catch (cause) {
+      throw new MeshError('Protocol', 'the AMQP properties of the reply are malformed', { outcome: 'applied', cause })
+    }
+  }
+}
+
+/** NestJS raises the field `err`. */
+function errorReply(error: MeshError, correlationId: string | undefined): Content {
+  const properties = writeProperties({ correlationId, type: 'error', contentType: ERROR_CONTENT_TYPE })
+  return { properties, body: Buffer.from(jsonOf({ err: errorFieldsOf(error) })) }
+}
+
+function sizeOf({ properties, body }: Content): number {
+  return properties.length + body.length
+}
