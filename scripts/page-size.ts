@@ -16,10 +16,14 @@ export interface FirstLoad {
 
 /** `specifier` names the SDK, as a module in `folder` would. */
 export async function pageSizes(specifier: string, folder: string): Promise<Record<'page' | 'contracts', FirstLoad>> {
-  const importing = (name: string) => `import { ${name} } from ${JSON.stringify(specifier)}; console.log(${name})`
+  const importing = (names: string) => `import { ${names} } from ${JSON.stringify(specifier)}; console.log(${names})`
   return {
     page: await firstLoad(importing('connect'), folder, true),
-    contracts: await firstLoad(importing('topic'), folder, false),
+    contracts: await firstLoad(
+      importing('topic, eventTopic, callTopic, streamedCallTopic, queueContract'),
+      folder,
+      false,
+    ),
   }
 }
 
