@@ -116,6 +116,8 @@ export interface AccessOptions {
   readonly accessKeySecret?: string | undefined
   /** A token that grants all permissions, for SDK clients within the node's own process. */
   readonly ownToken?: string | undefined
+  /** True if nobody but the holder of `ownToken` operates the cluster. */
+  readonly hasOwnOperator?: boolean | undefined
   /** Verifies the tokens of identity providers. Default: there are no providers. */
   readonly issuers?: Issuers
   readonly wallNow?: () => number
@@ -124,7 +126,10 @@ export interface AccessOptions {
   readonly clock?: Pick<Clock, 'now' | 'setTimer'>
 }
 
-/** The proof of a session in which the node itself cleans up for a user whose login has ended. No client can have it. */
+/**
+ * The proof of a session in which the node itself cleans up for a user whose login has ended, and of the logins that
+ * `meshmq/testing` makes up. No client on the network can have it.
+ */
 export const FORMER_LOGIN = 'a former login'
 
 const anybody: User = { name: '', kind: 'anybody' }
@@ -176,6 +181,11 @@ export class Access {
 
   get isOpen(): boolean {
     return this.#tokens.length === 0 && this.#users.count === 0
+  }
+
+  /** Whether the operators would be locked out by a first user who is no admin. */
+  get needsAdmin(): boolean {
+    return this.isOpen && !this.#options.hasOwnOperator
   }
 
   get hasUsers(): boolean {

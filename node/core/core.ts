@@ -122,6 +122,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       secret: config.secret,
       accessKeySecret: config.accessKeySecret,
       ownToken: options.ownToken,
+      hasOwnOperator: options.hasOwnOperator,
       logger: config.logger,
       clock: options.clock,
     })

@@ -39,6 +39,8 @@ export interface NodeCoreOptions {
   readonly fetchDocument?: FetchDocument
   /** A secret token for in-process clients. */
   readonly ownToken?: string
+  /** True if the holder of `ownToken` is the only operator, as in a test. The first user then need not be an admin. */
+  readonly hasOwnOperator?: boolean
   /** How long all members must support a newer machine version before the leader activates it. Default: one hour. */
   readonly raiseAfterMs?: number
   /** How long a learner that has joined by itself may be unreachable before it is removed. Default: ten minutes. */

@@ -15,6 +15,15 @@ export interface TestMeshOptions {
   readonly now?: Date | number | undefined
 }
 
+/** Options of {@link TestMesh.connect}: those of `connect` without `servers`, and the claims of a customer. */
+export interface TestConnectOptions extends Omit<ConnectOptions, 'servers'> {
+  /**
+   * The claims of the customer's token, such as `{ sub: 'ann' }`. They fill in the placeholders of `user`, and responders
+   * see them in `caller`. The user's trust rules are not checked, and the login does not expire.
+   */
+  readonly claims?: Readonly<Record<string, unknown>> | undefined
+}
+
 /** Options of {@link TestMesh.settled}. */
 export interface SettledOptions {
   /** How long running handlers may take, in real milliseconds. Default 2 000. */
@@ -101,13 +110,15 @@ export class TestMesh implements AsyncDisposable {
   }
 
   /**
-   * Connects a client, the same kind that `connect` of `meshmq` returns. Rejects with Closed if the mesh is closed.
+   * Connects a client, the same kind that `connect` of `meshmq` returns. Without a login it has all permissions, also
+   * if the mesh has users. With `user` and neither a password nor a token, it acts as that user.
    *
-   * @param options - The options of `connect`, without `servers`.
+   * Rejects with Unauthorized if that user does not exist, and with Closed if the mesh is closed.
    */
-  async connect(options: Omit<ConnectOptions, 'servers'> = {}): Promise<Client> {
+  async connect(options: TestConnectOptions = {}): Promise<Client> {
     this.#checkOpen()
-    const client = await this.#node.connect(options)
+    const { claims, ...rest } = options ?? {}
+    const client = await this.#node.connect(rest, claims)
     this.#clients.push(client)
     return client
   }

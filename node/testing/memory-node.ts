@@ -3,15 +3,19 @@
  * the only member of its cluster.
  */
 import { type Client, type ConnectOptions, connectWith } from '../../client/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { isObject } from '../../wire/guards.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
 import { type NodeConfig, parseNodeOptions } from '../config/config.ts'
 import { GROUP, NodeCore } from '../core/core.ts'
 import { labelledClusterId } from '../gateway/cluster-label.ts'
 import { inProcessSockets } from '../listeners/in-process-socket.ts'
+import type { FrameSocket } from '../net/frame-socket.ts'
 import { selfOf } from '../peers/handshake.ts'
 import { Mesh } from '../peers/mesh.ts'
 import { Nonces } from '../requests/nonces.ts'
 import { type NodeStorage, openStorage } from '../storage/open-storage.ts'
+import { type Claims, loginAs } from './customer.ts'
 import { MemoryFiles } from './memory-files.ts'
 import { MemoryStore } from './memory-store.ts'
 import type { TestClock } from './test-clock.ts'
@@ -19,6 +23,8 @@ import type { TestClock } from './test-clock.ts'
 const ID = 'test'
 /** A placeholder address, which is never bound or dialed. */
 const URL = 'ws://127.0.0.1:0'
+/** The token of clients that bring no login. It need not be secret, since the node has no port. */
+const OWN_TOKEN = 'the token of the test mesh'
 const HOUR_MS = 3_600_000
 
 export class MemoryNode {
@@ -66,9 +72,27 @@ export class MemoryNode {
     return new MemoryNode(core, clock)
   }
 
-  connect(options: Omit<ConnectOptions, 'servers'>): Promise<Client> {
-    const sockets = inProcessSockets(this.#core.gateway, this.#clock.defer)
-    return connectWith(sockets, { ...options, servers: URL }, this.#clock)
+  async connect(options: Omit<ConnectOptions, 'servers'>, claims: Claims | undefined): Promise<Client> {
+    const { user, password, token } = options
+    const hasSecret = password !== undefined || token !== undefined
+    if (claims !== undefined && (!isObject(claims) || user === undefined || hasSecret))
+      throw new MeshError('Validation', 'claims must be an object, and need a user without a password or token')
+    const gateway = user === undefined || hasSecret ? this.#core.gateway : this.#gatewayAs(user, claims)
+    const login = user === undefined && !hasSecret && { token: OWN_TOKEN }
+    return await connectWith(
+      inProcessSockets(gateway, this.#clock.defer),
+      { ...options, ...login, servers: URL },
+      this.#clock,
+    )
+  }
+
+  /** Each connection logs in anew, since the user's placeholders may have changed. */
+  #gatewayAs(user: string, claims: Claims | undefined): { adopt(socket: FrameSocket): void } {
+    const { gateway, replica } = this.#core
+    const logIn = () => loginAs(replica.machine, user, claims)
+    // Refuse the first login at once, since a client that retries would wait for the virtual clock.
+    logIn()
+    return { adopt: (socket) => gateway.adopt(Object.defineProperty(socket, 'verifiedUser', { get: logIn })) }
   }
 }
 
@@ -96,6 +120,8 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     wallNow: () => clock.wallMs(),
     random: clock.random,
     generateClusterId: () => labelledClusterId(ID, ID),
+    ownToken: OWN_TOKEN,
+    hasOwnOperator: true,
     generateNonce: () => nonces.next(),
     // A fatal error of the node becomes an unhandled rejection, which the test runner reports.
     onFailed: (failure) => void Promise.reject(failure),

@@ -8,22 +8,15 @@ import { TestMesh } from '../../node/testing/index.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 
 const RETENTION_MS = 120_000
-const tokenOf = (user: string) => `the-token-of-${user}-0123456789`
 
 async function start(more: UserChanges = {}) {
   const mesh = closeAfterTest(await TestMesh.start())
-  const logIn = (user: string) => mesh.connect({ token: tokenOf(user), logger: false })
-  const all = ['#']
-  await (await mesh.connect({ logger: false })).admin.setUser('root', {
-    tokens: { main: tokenOf('root') },
-    rights: { admin: true, read: all, write: all, configure: all, publish: all, subscribe: all },
-  })
-  const root = await logIn('root')
+  const root = await mesh.connect({ logger: false })
   await root.stream('notices').declare({ bind: ['inbox.#'], keys: true, retention: { ageMs: RETENTION_MS } })
   const rights = { read: ['#key:notices/{{user}}.#', '#key:carts/{{user}}'] }
-  await root.admin.setUser('ann', { tokens: { main: tokenOf('ann') }, rights, ...more })
+  await root.admin.setUser('ann', { rights, ...more })
   const tell = (key: string, body: unknown = key) => root.publish('inbox.news', body, { key })
-  return { mesh, root, tell, logIn, ann: await logIn('ann') }
+  return { mesh, root, tell, ann: await mesh.connect({ user: 'ann', logger: false }) }
 }
 
 function follow(reader: StreamReader) {

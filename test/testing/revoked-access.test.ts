@@ -16,6 +16,7 @@ beforeEach(async () => {
   mesh = await TestMesh.start()
   warnings = []
   const first = await mesh.connect({
+    token: 'any token passes while there are no users',
     logger: { debug() {}, info() {}, error() {}, warn: (text: string) => void warnings.push(text) },
   })
   await first.admin.setUser('root', { tokens: { main: ROOT }, rights: { ...rights, admin: true, manage: true } })

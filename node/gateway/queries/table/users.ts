@@ -32,7 +32,7 @@ export const userQueries = {
     isLarge: true,
     answer: ({ omitsUsers }, { machine, access }) => ({
       users: omitsUsers ? [] : infosOf(machine),
-      isOpen: access.isOpen,
+      isOpen: access.needsAdmin,
       // The SDK of 0.8.0 takes all braces for literal ones without this flag. It goes after the release 0.9.0.
       hasPlaceholders: true,
     }),
