@@ -1,13 +1,16 @@
 /** Tests the options of `meshmq dev`, and its errors for unusable folders and ports. */
 import { once } from 'node:events'
-import { readFileSync, rmSync, statSync } from 'node:fs'
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { get } from 'node:http'
 import { createServer } from 'node:net'
 import path from 'node:path'
 import amqp from 'amqplib'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { connect } from '../../client/index.ts'
 import { AccessKeys } from '../../node/auth/access-keys.ts'
 import { isReady } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
+import { IdentityProvider } from '../support/identity-provider.ts'
 import { freePortRow, realDiskFolder } from '../support/place.ts'
 import { CliProcess, runCli } from './run-cli.ts'
 
@@ -48,6 +51,59 @@ it('a folder with nodes of two clusters is rejected, and the error names the nod
   expect(stderr).toMatch(
     /^meshmq: Precondition: \S+ holds nodes of different clusters \(n1 to \S+, n2 to \S+\): .* another --data$/m,
   )
+})
+
+it('--issuer signs the tokens of customers for this machine, and closes the cluster to others', async () => {
+  const port = (await freePortRow(2)) + 1
+  const [servers, url] = [`ws://127.0.0.1:${port}`, `http://127.0.0.1:${port - 1}/token`]
+  const place = ['--nodes', '1', '--port', String(port), '--data', data]
+  const dev = start(['dev', ...place, '--issuer', 'shop', '--origin', 'https://app.test'])
+  await dev.printed(/leader\n.*Tokens for --trust 'shop:aud=web': http\S+\n.*Ctrl-C stops it\./s)
+  await expect(connect(servers, { logger: false })).rejects.toMatchObject({ code: 'Unauthorized' })
+  const token = readFileSync(path.join(data, 'admin-token'), 'utf8')
+  await using backend = await connect(servers, { token, logger: false })
+  const rights = { read: ['#key:carts/{{email}}'] }
+  await backend.admin.setUser('customer', { trust: { 'shop:aud=web&groups=b': true }, rights })
+  const annsToken = async () => await (await fetch(`${url}?sub=1&email=ann@shop.example&groups=a&groups=b`)).text()
+  await using ann = await connect(servers, { token: annsToken, logger: false })
+  expect((await ann.whoami()).rights).toEqual({ read: ['#key:carts/ann@shop~2Eexample'] })
+
+  const answerTo = async (headers: Record<string, string>) => {
+    const [response] = await once(get(url, { headers }), 'response')
+    return [response.resume().statusCode, response.headers['access-control-allow-origin']]
+  }
+  for (const origin of ['http://localhost:5173', 'https://app.test'])
+    expect(await answerTo({ origin })).toEqual([200, origin])
+  expect(await answerTo({ origin: 'https://other.test' })).toEqual([403, undefined])
+  expect(await answerTo({ host: 'other.test' })).toEqual([403, undefined])
+
+  // The only user is no admin, so the token must stay.
+  await Promise.all([backend.close(), ann.close()])
+  dev.child.kill('SIGTERM')
+  await dev.ended()
+  await start(['dev', ...place]).printed(/Ctrl-C stops it\./)
+  await using again = await connect(servers, { token, logger: false })
+  expect(await again.admin.users()).toHaveLength(1)
+})
+
+it("--config gives all nodes the options of a production node's file, but not its addresses", async () => {
+  const provider = await IdentityProvider.start()
+  const [port, file] = [await freePortRow(2), path.join(data, 'node.json')]
+  const place = { id: 'prod', listen: '127.0.0.1:1', join: ['ws://127.0.0.1:2'], redis: { listen: '127.0.0.1:3' } }
+  writeFileSync(file, JSON.stringify({ ...place, tokens: ['master'], issuers: provider.issuers }))
+  const args = ['dev', '--nodes', '2', '--port', String(port), '--data', data, '--config', file]
+  const dev = start(args)
+  await dev.printed(/Ctrl-C stops it\./)
+  const servers = `ws://127.0.0.1:${port + 1}`
+  await using root = await connect(servers, { token: 'master', logger: false })
+  await root.admin.setUser('customer', { trust: { 'corp:aud=meshmq': true } })
+  await using ann = await connect(servers, { token: provider.token(), logger: false })
+  expect((await ann.whoami()).user).toBe('customer')
+  await Promise.all([root.close(), ann.close()])
+  dev.child.kill('SIGTERM')
+  expect((await dev.ended()).stderr).toContain('ignoring id, listen, join, redis:')
+  writeFileSync(file, '{ "isuers": {} }')
+  expect((await runCli(args)).stderr).toContain(`${file}: `)
 })
 
 it('access keys derive from a private file in the data folder, which a restart keeps', async () => {

@@ -24,12 +24,11 @@ import { aborted, stopSignal } from '../connect/connect.ts'
 import { outputFailed, printHint, printLine, printNote } from '../io/output.ts'
 import { collectList, logLevelOption, parseInteger } from '../io/parse.ts'
 import { type CertificateFiles, writeCertificates } from './cert.ts'
-import { chooseAdapterPorts, DEFAULT_PORT, type DevPortFlags, refuseUsedPorts } from './dev-ports.ts'
+import { addDevConfigOptions, type DevConfigFlags, openDevConfig } from './dev-config.ts'
+import { chooseAdapterPorts, DEFAULT_PORT, refuseUsedPorts } from './dev-ports.ts'
 import { NodeProcess } from './node-process.ts'
 
-interface DevCommandOptions extends DevPortFlags {
-  readonly data: string
-  readonly origin?: readonly string[]
+interface DevCommandOptions extends DevConfigFlags {
   readonly tls?: boolean
   readonly logLevel: string
 }
@@ -52,6 +51,7 @@ export function addDevCommand(program: Command, adapters: AdapterList = builtInA
       .option(`--${kebabCase(name)}`, `open ports for ${clients}, from ${defaultPort} up${implied}`)
       .option(`--${kebabCase(name)}-port <port>`, `like --${kebabCase(name)}, from this port up`, parsePort)
   }
+  addDevConfigOptions(command)
   command
     .option('--data <dir>', 'where the nodes keep their data', path.join('data', 'dev'))
     .option(
@@ -69,6 +69,7 @@ Examples:
   $ meshmq dev --nodes 5 --port 9001 --data /tmp/five
   $ meshmq dev --origin https://app.test
   $ meshmq dev --tls
+  $ meshmq dev --issuer shop --config meshmq.json
 
 Stored messages survive a restart with the same --data.`,
     )
@@ -91,8 +92,9 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
   const adapterPorts = await chooseAdapterPorts(options, adapters)
   mkdirSync(data, { recursive: true })
   const certificate = options.tls ? await makeCertificate(data) : undefined
-  const caller = certificate && { tls: { ca: readTextFile(certificate.ca) } }
-  const secret = process.env.MESHMQ_ACCESS_KEY_SECRET ? [] : ['--access-key-secret-file', accessKeySecretFile(data)]
+  using config = await openDevConfig(options, adapters, adapterPorts)
+  const caller = { token: config.token, tls: certificate && { ca: readTextFile(certificate.ca) } }
+  const secret = config.hasAccessKeySecret ? [] : ['--access-key-secret-file', accessKeySecretFile(data)]
   const cluster = urls.map((url, i) => `n${i + 1}=${url}`).join(',')
   const processes = urls.map((url, i) => {
     const id = `n${i + 1}`
@@ -102,14 +104,14 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
     const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${kebabCase(name)}`, `127.0.0.1:${first + i}`])
     // Programs that were written for Amazon ask for encryption, and must run unchanged in development.
     const sqs = adapterPorts.has('sqs') ? ['--sqs-encrypted-volumes'] : []
-    const more = [...origins, ...tls, ...secret, ...listeners, ...sqs, '--log-level', options.logLevel]
+    const more = [...config.flags, ...origins, ...tls, ...secret, ...listeners, ...sqs, '--log-level', options.logLevel]
     return new NodeProcess(id, ['start', '--id', id, ...location, '--cluster', cluster, ...more])
   })
   printHint(`starting ${nodes === 1 ? 'one node' : `${nodes} nodes`}, data in ${data}`)
   try {
     await untilReady(processes, urls, data, stop, caller)
     if (stop.aborted) return
-    const adapterLines = describeAdapters(adapters, adapterPorts, options)
+    const adapterLines = [...describeAdapters(adapters, adapterPorts, options), ...config.lines]
     await printSummary(processes, urls, { data, port, adapterLines }, certificate?.ca, caller)
     await warnOfBlockedPorts(urls)
     await untilStopped(processes, stop)
