@@ -344,6 +344,12 @@ export class Gateway implements ClientEffects {
         // replay, and the node counted their dead letters in its previous boot.
         if (this.#options.replica.registered) this.#options.traffic.countDead(effect.reason, effect.count)
         return
+      case 'deadLettersDeleted':
+        if (this.#options.replica.registered) this.#options.traffic.customers.deadLettersDeleted += effect.count
+        return
+      case 'slowConsumerEnded':
+        if (this.#options.replica.registered) this.#options.traffic.customers.slowConsumersEnded++
+        return
       case 'attached':
         if (this.#isOwn(effect.to)) this.#attached(effect)
         return

@@ -30,6 +30,8 @@ export class Traffic {
   readonly refused = new Map<ErrorCode, number>()
   /** Messages that became dead letters while this node ran, in the whole cluster. */
   readonly deadLettered = new Map<DeathReason, number>()
+  /** What customers have lost so that they stop nobody else, in the whole cluster while this node ran. */
+  readonly customers = { deadLettersDeleted: 0, slowConsumersEnded: 0 }
   /**
    * Counts of job results in the whole cluster while this node ran: stored, evicted, and stored without their value.
    */

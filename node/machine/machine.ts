@@ -45,6 +45,7 @@ import { restrictExistingPolicies } from './lifecycle/policies.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { deferRechecks } from './lifecycle/revocation.ts'
 import { closeSession } from './lifecycle/sessions.ts'
+import { endSlowConsumers } from './lifecycle/slow-consumers.ts'
 import { limitUsageOf } from './limit-usage.ts'
 import {
   createState,
@@ -118,6 +119,7 @@ export class Machine {
     state.appliedIndex = index
     const entry = readEntry(data)
     if (entry === undefined || isTooHigh(entry.stamp)) return []
+    const previousMs = state.timeMs
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
@@ -128,6 +130,7 @@ export class Machine {
     context.spareIds = limits.entryFramesMax - entry.frames
     this.#lastStep = context
     state.bucket.continueRelease()
+    endSlowConsumers(context, previousMs)
     continueWork(context)
     runDueTimers(context)
     releaseBeforePublishes(context)
@@ -144,6 +147,8 @@ export class Machine {
     const postponedGroups = refillGroups(context)
     endWaits(context, postponedGroups)
     for (const [reason, count] of context.deaths ?? []) context.effects.push({ type: 'deadLettered', reason, count })
+    for (const [customer, count] of context.deletedDeadLetters ?? [])
+      context.effects.push({ type: 'deadLettersDeleted', customer, count })
     return context.effects
   }
 

@@ -36,6 +36,7 @@ import type { Identity } from '../storage/store/identity.ts'
 import { awaitingNode } from './awaited-commits.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import { Coordinator } from './coordinator.ts'
+import { CustomerWarnings } from './customer-warnings.ts'
 import { FailureDetector } from './failure-detector.ts'
 import type { MemberRole, ReplicaNode } from './ports.ts'
 import { Proposer } from './proposer.ts'
@@ -112,6 +113,7 @@ export class Replica implements StateMachine {
   readonly #clusterClock: ClusterClock
   readonly #schedules: ScheduleRunner
   readonly #expiries: ExpiryLog
+  readonly #customerWarnings: CustomerWarnings
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
   /** Whether this node leads, and has begun to propose commands. */
@@ -138,6 +140,7 @@ export class Replica implements StateMachine {
     if (recovered !== undefined) this.machine.restore(recovered.restored)
     this.driver = this.#makeDriver()
     this.#expiries = new ExpiryLog(config.logger, () => clock.now())
+    this.#customerWarnings = new CustomerWarnings((message, fields) => config.logger.warn(message, fields))
     this.#clusterClock = new ClusterClock({
       clock,
       wallNow,
@@ -499,6 +502,8 @@ export class Replica implements StateMachine {
     // Write an expired Redis key to the audit log only after the leader has applied the first entry of its term.
     // Earlier entries are from previous terms, and may be a replay after a restart.
     if (effect.type === 'keyExpired' && this.#role.established) this.#expiries.add(effect.kind, effect.name)
+    if ((effect.type === 'deadLettersDeleted' || effect.type === 'slowConsumerEnded') && this.#role.established)
+      this.#customerWarnings.add(effect, this.machine.timeMs)
     if (effect.type === 'outageCounted' && this.#role.established)
       this.#options.config.logger.info('TTLs have counted the time without a leader', { seconds: effect.ms / 1_000 })
   }

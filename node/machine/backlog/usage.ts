@@ -32,6 +32,11 @@ export class UsageSubtotal {
     return { bytes: this.#sums.diskBytes.of(quotaOwner), messages: this.#sums.queuedMessages.of(quotaOwner) }
   }
 
+  /** The amounts of each quota owner, in an order that may differ between replicas. */
+  amounts(quota: 'diskBytes' | 'queuedMessages'): Iterable<[quotaOwner: string, amount: number]> {
+    return this.#sums[quota]
+  }
+
   /** The metadata must have a usage. */
   add(metadata: MessageMetadata, count: number): void {
     addUsage(this.#sums, metadata, count)

@@ -374,6 +374,11 @@ export const FLOW_JOB_WORK = 16
  */
 export const FLOW_RESULTS_QUOTA_FACTOR = 2
 
+/** A customer's private queue is stalled if it has not worked off as many messages as it held this long ago. */
+export const STALLED_QUEUE_MS = 5_000
+/** The first entry in each period of this length looks for stalled queues. */
+export const STALLED_QUEUE_CHECK_MS = 1_000
+
 /** The routing budget (`ROUTING_PER_ENTRY_MAX`) that is used for each job of a new flow. */
 export const FLOW_JOB_ROUTING_COST = 32
 

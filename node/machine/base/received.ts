@@ -1,5 +1,5 @@
 /**
- * A customer has a second quota owner, for the dead letters of what other users have sent to its queues. They count
+ * A customer has a second quota owner, for the dead letters of what others have sent to it. They count
  * toward its share, but not toward its user's quotas (ADR 88). Checkpoints store the name like any other quota owner's.
  */
 

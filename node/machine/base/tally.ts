@@ -39,6 +39,8 @@ export class UserTally extends Tally {
   readonly byPrincipal = new Tally(principalOf)
   /** The part of `byPrincipal` that is not in the user's counter (received.ts). */
   readonly received = new Tally(principalOf)
+  /** The sum of `received` for each user. */
+  readonly receivedByUser = new Tally((key) => userNameOf(principalOf(key)))
 
   constructor() {
     super(userNameOf)
@@ -48,13 +50,18 @@ export class UserTally extends Tally {
   addAll(other: UserTally): void {
     for (const [user, count] of other) super.add(user, count)
     for (const [principal, count] of other.byPrincipal) this.byPrincipal.add(principal, count)
-    for (const [principal, count] of other.received) this.received.add(principal, count)
+    for (const [principal, count] of other.received) this.#addReceived(principal, count)
   }
 
   override add(key: string, change: number): void {
-    if (isReceived(key)) this.received.add(key, change)
+    if (isReceived(key)) this.#addReceived(key, change)
     else super.add(key, change)
     if (hasClaims(key)) this.byPrincipal.add(key, change)
+  }
+
+  #addReceived(key: string, change: number): void {
+    this.received.add(key, change)
+    this.receivedByUser.add(key, change)
   }
 }
 
@@ -79,6 +86,10 @@ export class Subtotal {
     let sum = 0
     for (const [name, count] of this.#own) if (userNameOf(name) === user) sum += count
     return sum
+  }
+
+  [Symbol.iterator](): IterableIterator<[name: string, count: number]> {
+    return this.#own[Symbol.iterator]()
   }
 
   add(name: string, change: number): void {

@@ -7,9 +7,6 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { defaults, limits } from '../../../wire/limits.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
-import { isAllowed } from '../../../wire/model/permissions/decisions.ts'
-import { forAnyValue, mapPatterns } from '../../../wire/model/permissions/placeholders.ts'
-import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import {
   type DeadLetterRecord,
   type ErrorLocation,
@@ -17,13 +14,10 @@ import {
   type MessageMetadata,
   withDeadLetterRecord,
   withTransfer,
-  withUsage,
 } from '../backlog/message-metadata.ts'
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
-import { isReceived, principalOf, receivedBy } from '../base/received.ts'
 import { hasIncompleteChild, hasParentOrCancelledJob } from '../flows/returns.ts'
 import { trackFailures } from '../flows/tracking.ts'
-import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import {
   deadLetterDestination,
@@ -37,7 +31,8 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
-import { accountOf, hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
+import { mayReceiveDeadLetter } from '../state/usage/shares.ts'
+import { countedAsDeadLetter, receiverOf } from './dead-letter-owners.ts'
 import { enqueue } from './enqueue.ts'
 import { finishJobs } from './job-tracking.ts'
 import { dropsOnlyByDefault, isFailure, keepsForSdk, keepsUnrouted, ttlOfDeadLetter } from './kept-dead-letters.ts'
@@ -89,7 +84,7 @@ function defaultQueue({ queues }: State): Queue | undefined {
 
 /**
  * Dead-letters messages that were already taken out of `queue`. The caller must subtract them from the counters.
- * `protocol` is that of the consumer in which they have failed, if any.
+ * `failedIn` is the session of the consumer in which they have failed, if any.
  */
 export function makeDeadLetters(
   context: ApplyContext,
@@ -97,27 +92,35 @@ export function makeDeadLetters(
   range: MessageRange,
   reason: DeathReason,
   error: ErrorLocation | undefined,
-  protocol?: string,
+  failedIn?: { readonly protocol?: string | undefined; readonly user?: string | undefined },
   source?: MessageMetadata['source'],
   child?: DeadLetterRecord['child'],
 ): void {
   const { state } = context
   const needsCheck = queue.flowJobs !== undefined && hasParentOrCancelledJob(state, queue, range)
-  if (needsCheck && range.count > 1) {
+  const receiver = receiverOf(state, queue, range.metadata, failedIn?.user)
+  if ((needsCheck || receiver !== undefined) && range.count > 1) {
     for (let i = 0; i < range.count; i++)
-      makeDeadLetters(context, queue, partOf(range, i, 1), reason, error, protocol, source)
+      makeDeadLetters(context, queue, partOf(range, i, 1), reason, error, failedIn, source)
     return
   }
   const job = needsCheck ? state.flows.at(queue, range) : undefined
   if (job?.isCancelled) return finishJobs(state, queue, range, 'removed')
   if (queue.flowJobs !== undefined && state.rules.resumesFlows) trackFailures(state, queue, range, error)
-  const isOfSdk = keepsForSdk(state, protocol)
+  const isOfSdk = keepsForSdk(state, failedIn?.protocol)
   const ignoresSetting = deadLetterRefusal(state, queue) !== undefined || (isOfSdk && dropsOnlyByDefault(state, queue))
   const setting = queue.name === DEAD_LETTERS || ignoresSetting ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
   // A job leaves its flow when its dead letter is republished, since republishing may make several copies.
   if (route !== undefined) finishJobs(state, queue, range, reason)
   if (route !== undefined && 'drop' in route) return
+  if (receiver !== undefined && !mayReceiveDeadLetter(state, receiver)) {
+    if (route === undefined) finishJobs(state, queue, range, reason)
+    if (route === undefined && deadLetterQueue(state, queue, reason, ignoresSetting) === undefined) return
+    context.deletedDeadLetters ??= new Map()
+    context.deletedDeadLetters.set(receiver, (context.deletedDeadLetters.get(receiver) ?? 0) + 1)
+    return
+  }
   const to = route && deadLetterDestination(state, queue, route, range.metadata)
   const origin = state.rules.tracksTransfers && range.metadata?.isDead ? range.metadata.deaths[0]!.queue : undefined
   const record = sharedRecord(context, {
@@ -137,6 +140,7 @@ export function makeDeadLetters(
     state,
     queue,
     withDeadLetterRecord(withEstimatedSize(queue, range.metadata), record, source),
+    receiver,
   )
   const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(range.metadata, reason)) : died
   const fallback = defaultQueue(state)
@@ -160,46 +164,6 @@ export function makeDeadLetters(
   queue.deadLettered += range.count
   context.deaths ??= new Map()
   context.deaths.set(reason, (context.deaths.get(reason) ?? 0) + range.count)
-}
-
-/**
- * Charges a dead letter to the creator of the queue in which the message failed (ADR 49). If the creator has no quota,
- * the previous quota owner stays charged, provided that this owner may read the queue. Without that rule, a user could
- * fill the disks by publishing messages and then rejecting them.
- *
- * A customer's charge passes only to another customer, since it can send what a worker rejects (ADR 88). What another
- * user has sent to a customer's queue counts only toward that customer's share: refusing the other customers would not
- * slow its sender down.
- */
-function countedAsDeadLetter(state: State, queue: Queue, metadata: MessageMetadata): MessageMetadata {
-  if (!state.rules.countsDeadLettersForCreator) return metadata
-  const creator = accountOf(state, queue.creator)
-  const usage = metadata.usage?.bytes === 0 ? undefined : metadata.usage
-  const customer = metadata.usage?.customer
-  const owner = usage?.quotaOwner ?? ''
-  const user = userNameOf(principalOf(owner))
-  const isOfCustomer = state.rules.widensShares && hasClaims(owner)
-  const chargedTo = (quotaOwner: string, isQueued: boolean) => {
-    const { bytes } = usage ?? usageInQueue(state, creator, metadata.bytes)!
-    return withUsage(metadata, state.usage.ofMessage(quotaOwner, bytes, customer, isQueued))!
-  }
-  const isOfSameUser = user === userNameOf(creator)
-  if (hasDiskQuota(state, creator)) {
-    if (hasClaims(creator)) return chargedTo(isOfSameUser && !isReceived(owner) ? creator : receivedBy(creator), true)
-    if (!isOfSameUser && !isOfCustomer) return chargedTo(creator, true)
-  }
-  if (usage === undefined) return metadata
-  const mayFree = isOfSameUser || mayAnyPrincipalRead(state, user, queue.name)
-  if (isOfCustomer) return chargedTo(owner, mayFree)
-  return mayFree
-    ? metadata
-    : { ...metadata, usage: customer === undefined ? undefined : state.usage.ofMessage(customer, 0, customer) }
-}
-
-function mayAnyPrincipalRead(state: State, name: string, queue: string): boolean {
-  const user = state.users.stored(name)
-  if (!user?.claims.length) return mayHaveDeadLettersOf(state, name, queue)
-  return isAllowed({ rights: mapPatterns(user.rights, forAnyValue) }, 'read', queue)
 }
 
 /**

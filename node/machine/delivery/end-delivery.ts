@@ -103,7 +103,7 @@ export function removeDelivered(
     for (let row = firstRow; row < endRow;) {
       const range = open.rangeAt(row, endRow)
       queue.backlog.release(range.metadata, range.count)
-      makeDeadLetters(context, queue, range, 'rejected', error, consumer.session.protocol)
+      makeDeadLetters(context, queue, range, 'rejected', error, consumer.session)
       row += range.count
     }
   } else if (queue.backlog.hasKeys) {
@@ -219,11 +219,11 @@ function deadLetterFailed(
   const { state } = context
   const { queue, isSqsReceive, session } = consumer
   const to = isSqsReceive && state.rules.settlesLate ? deadLetterQueue(state, queue, 'failed') : undefined
-  if (to === undefined) return makeDeadLetters(context, queue, range, 'failed', error, session.protocol)
+  if (to === undefined) return makeDeadLetters(context, queue, range, 'failed', error, session)
   for (let i = 0; i < range.count; i++) {
     const one = partOf(range, i, 1)
     const source = sourceOf(state, consumer, one, to, to.name !== DEAD_LETTERS)
-    makeDeadLetters(context, queue, one, 'failed', error, session.protocol, source)
+    makeDeadLetters(context, queue, one, 'failed', error, session, source)
   }
 }
 

@@ -76,7 +76,7 @@ function unblock(context: ApplyContext, job: FlowJob<Queue>): void {
   queue.settled++
   state.totals.died++
   storeFailure(context, queue, job.id, range, { attempt: 0, child, error: first.error })
-  makeDeadLetters(context, queue, range, 'failed', first.error, Protocol.sdk, undefined, child)
+  makeDeadLetters(context, queue, range, 'failed', first.error, { protocol: Protocol.sdk }, undefined, child)
   watchRemoval(state, queue)
 }
 

@@ -67,6 +67,8 @@ export class ApplyContext {
   afterOutcome: readonly Effect[] | undefined
   /** How many messages this entry has dead-lettered, by reason. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined
+  /** The number of dead letters that were deleted because the customer who received them has too many, by customer. */
+  deletedDeadLetters: Map<string, number> | undefined
   /** The entry's remaining work budget for deferred work and timers. The last step may overdraw it. */
   work = WORK_PER_ENTRY_MAX
   /** The entry's remaining work budget for routing publishes. The last range of messages may overdraw it. */

@@ -188,7 +188,7 @@ export type Effect =
   | {
       readonly type: 'detached'
       readonly to: Attachment
-      readonly reason: 'moved' | 'closed' | 'nodeLost' | 'socketClosed' | 'expired'
+      readonly reason: 'moved' | 'closed' | 'nodeLost' | 'socketClosed' | 'expired' | 'slowConsumer'
     }
   /** Wakes the waiting readers of a stream that has new messages or was deleted. */
   | { readonly type: 'streamChanged'; readonly stream: string }
@@ -255,6 +255,10 @@ export type Effect =
   /** Messages in this queue have failed so often that they may be poison messages. */
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }
   | { readonly type: 'deadLettered'; readonly reason: DeathReason; readonly count: number }
+  /** Dead letters were not kept, since the customer who received them has too many. For the log and the metrics. */
+  | { readonly type: 'deadLettersDeleted'; readonly customer: string; readonly count: number }
+  /** A customer's session has ended, since its private queues held too much of the publisher's quota. For the same. */
+  | { readonly type: 'slowConsumerEnded'; readonly customer: string; readonly publisher: string }
   /**
    * A `nodeStarted` command was refused, because the log has a higher boot id for this node. So another process of the
    * node has started later.

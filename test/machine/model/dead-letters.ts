@@ -214,24 +214,36 @@ function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: s
   return keys.map((key) => (areNames ? localName(model, exchange, key) : rootName(model, key)))
 }
 
+/** From version 11 on, the customer with a quota who gets a dead letter of what someone else has sent. */
+export function receiverOf(model: ModelState, { queue, usage }: Pick<ModelMessage, 'queue' | 'usage'>, consumer = '') {
+  const customer = [consumer, queue.creator ?? ''].find((each) => isCustomer(each) && hasDiskQuota(model, each))
+  if (model.machineVersion < 11 || customer === undefined || usage?.isReceived) return undefined
+  const isOwn = usage?.bytes && [customer, nameOf(customer)].includes(usage.quotaOwner) && queue.group === undefined
+  return isOwn ? undefined : customer
+}
+
 /**
  * From version 7 on, the creator of the queue is the quota owner. If it has no quota, a quota owner who may read the queue goes on
- * paying. From version 11 on, so does every customer, also if the creator has a quota but is no customer.
+ * paying. From version 11 on, so does every customer, unless there is a receiver.
  */
-export function deadLetterUsage(model: ModelState, message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>) {
+export function deadLetterUsage(
+  model: ModelState,
+  message: Pick<ModelMessage, 'queue' | 'usage' | 'bytes'>,
+  receiver: string | undefined,
+) {
   const { queue } = message
-  if (model.machineVersion < 7) return message.usage
+  if (model.machineVersion < 7 || message.usage?.isReceived) return message.usage
   const usage = message.usage?.bytes === 0 ? undefined : message.usage
   const creator = accountOf(model, queue.creator)
   const customer = message.usage?.customer
   const isOfCustomer = model.machineVersion >= 11 && isCustomer(usage?.quotaOwner ?? '')
   const isOfOtherUser = nameOf(usage?.quotaOwner) !== nameOf(creator)
-  if (hasDiskQuota(model, creator) && (isCustomer(creator) || (isOfOtherUser && !isOfCustomer)))
+  if (receiver !== undefined || (hasDiskQuota(model, creator) && isOfOtherUser && !isOfCustomer))
     return {
-      quotaOwner: creator,
+      quotaOwner: receiver ?? creator,
       customer,
-      isReceived: isCustomer(creator) && (isOfOtherUser || usage?.isReceived === true),
-      bytes: (usage ?? messageUsageOf(model, creator, sizeOnLeaving(message))!).bytes,
+      isReceived: receiver !== undefined,
+      bytes: (usage ?? messageUsageOf(model, receiver ?? creator, sizeOnLeaving(message))!).bytes,
     }
   if (usage === undefined) return message.usage
   const mayFree =

@@ -54,6 +54,7 @@ import {
   timeOut,
 } from './settlement.ts'
 import { drop } from './single-messages.ts'
+import { type CountersOf, endSlowConsumers } from './slow-consumers.ts'
 import {
   ANY_TEXT,
   DEAD_LETTERS,
@@ -149,7 +150,8 @@ export class Model extends ModelState {
   }
 
   /** `clockMs` is what the wall clock shows. */
-  begin(index: number, timeMs: number, clockMs: number): void {
+  begin(index: number, timeMs: number, clockMs: number, countersOf: CountersOf): void {
+    const previousMs = this.timeMs
     this.index = index
     this.frame = -1
     this.timeMs = Math.max(this.timeMs, timeMs)
@@ -161,6 +163,7 @@ export class Model extends ModelState {
     this.failing = new Set()
     this.changedStreams = new Set()
     this.fedGroups = new Set()
+    endSlowConsumers(this, previousMs, countersOf)
     if (this.mustRecheck) {
       this.mustRecheck = false
       recheckQueues(this)

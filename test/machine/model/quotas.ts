@@ -53,7 +53,7 @@ export function usageOfKey(model: ModelState, user = ''): ModelUsage | undefined
 }
 
 /** Whether what `owner` has counts for `user`, which may also be one customer. */
-function isOf(user: string, owner: string | undefined): boolean {
+export function isOf(user: string, owner: string | undefined): boolean {
   return (isCustomer(user) ? owner : nameOf(owner)) === user
 }
 
@@ -77,6 +77,29 @@ export function grantAllowances(model: ModelState): void {
 function exceedsShare(model: ModelState, customer: string, quota: Quota, count: number): boolean {
   const most = quotasOf(model, customer)[quota]
   if (!isCustomer(customer) || most === undefined || quota === 'connections' || count <= 0) return false
+  return count > roomInShare(model, customer, quota, most)
+}
+
+/** What a user or customer may still add to a quota. */
+export function roomOf(model: ModelState, owner: string, quota: Quota): number {
+  const most = quotasOf(model, owner)[quota]
+  if (most === undefined) return Number.POSITIVE_INFINITY
+  return Math.max(0, isCustomer(owner) ? roomInShare(model, owner, quota, most) : most - usageOf(model, owner)[quota])
+}
+
+/** The dead letters that customers have received are limited apart, and each has half of what the others leave. */
+export function mayReceiveDeadLetter(model: ModelState, customer: string): boolean {
+  const { diskBytes, queuedMessages } = quotasOf(model, customer)
+  const amountOf = (owner: string) =>
+    sumOf(
+      queuedUsages(model)
+        .filter((each) => each.isReceived && isOf(owner, each.quotaOwner))
+        .map(({ bytes }) => (diskBytes === undefined ? 1 : bytes)),
+    )
+  return amountOf(customer) < (diskBytes ?? queuedMessages!) - amountOf(nameOf(customer))
+}
+
+function roomInShare(model: ModelState, customer: string, quota: Quota, most: number): number {
   const allowance = allowances.get(model)?.get(`${quota} ${customer}`)
   const own = Math.max(
     0,
@@ -86,7 +109,7 @@ function exceedsShare(model: ModelState, customer: string, quota: Quota, count: 
   const amounts = received.map(({ bytes, isQueued }) => (quota === 'diskBytes' ? bytes : Number(isQueued)))
   const ofShareOnly = OF_MESSAGES.includes(quota) ? sumOf(amounts) : 0
   const ofOthers = usageOf(model, nameOf(customer))[quota] - (own - ofShareOnly)
-  return own + count > Math.ceil((most - ofOthers) / 2)
+  return Math.ceil((most - ofOthers) / 2) - own
 }
 
 function queuedUsages({ messages, streams }: ModelState) {

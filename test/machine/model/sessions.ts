@@ -254,7 +254,7 @@ export function endLease(model: ModelState, session: ModelSession): void {
   close(model, session, 'expired')
 }
 
-export function close(model: ModelState, session: ModelSession, reason: 'closed' | 'expired'): void {
+export function close(model: ModelState, session: ModelSession, reason: 'closed' | 'expired' | 'slowConsumer'): void {
   detach(model, session, reason)
   model.sessions = model.sessions.filter((each) => each !== session)
   model.listeners = model.listeners.filter((each) => each.session !== session)

@@ -7,6 +7,7 @@ import {
   deadLetterTargetOf,
   deadLetterUsage,
   lastingPriority,
+  receiverOf,
   rememberedBy,
   trailAfter,
   withDeath,
@@ -15,6 +16,7 @@ import { wayAfterDelay } from './delayed-exchanges.ts'
 import { queuesReached, streamsReached } from './exchanges.ts'
 import { mayHaveLettersOf } from './permissions.ts'
 import { policiesOfQueue } from './policies.ts'
+import { mayReceiveDeadLetter } from './quotas.ts'
 import { endJob, endWaitingJob, forgetFailure } from './results.ts'
 import { busy, hasKey, hasUnorderedReceives, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { assertDeletionChosen } from './safe-defaults.ts'
@@ -209,8 +211,8 @@ export function deadLetter(model: ModelState, message: ModelMessage, reason: Dea
   remove(model, message)
   model.totals[reason === 'rejected' ? 'rejected' : 'died']++
   const { state } = message
-  const protocol = state.is === 'open' && reason !== 'expired' ? state.consumer.session.protocol : undefined
-  sendDeadLetter(model, message, reason, error, reason === 'failed' ? sourceOf(model, message) : undefined, protocol)
+  const session = state.is === 'open' && reason !== 'expired' ? state.consumer.session : undefined
+  sendDeadLetter(model, message, reason, error, reason === 'failed' ? sourceOf(model, message) : undefined, session)
 }
 
 /** A superseded job that waits for its retry becomes a dead letter. */
@@ -226,13 +228,16 @@ export function sendDeadLetter(
   reason: DeathReason,
   error?: ErrorLocation,
   source?: ModelMessage['source'],
-  protocol?: string,
+  failedIn?: ModelConsumer['session'],
 ): void {
   const { queue, attempts = 0 } = message
+  const protocol = failedIn?.protocol
+  const receiver = receiverOf(model, message, failedIn?.user)
+  if (receiver !== undefined && !mayReceiveDeadLetter(model, receiver)) return
   const { queues, streams = [], to } = deadLetterTargetOf(model, message, reason, protocol)
   if (queues.length + streams.length > 0) queue.deadLettered++
   else assertDeletionChosen(model, message, reason, protocol)
-  const usage = deadLetterUsage(model, message)
+  const usage = deadLetterUsage(model, message, receiver)
   for (const stream of streams) {
     if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
     stream.deadLetters = (stream.deadLetters ?? 0) + 1

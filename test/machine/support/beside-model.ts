@@ -153,7 +153,7 @@ function write(log: Log, upgrades: Upgrades, after: Observer): Applied {
     let frames: Uint8Array[] = []
     const begin = () => {
       upgrade()
-      model.begin(entries.length + 1, timeMs, clockMs)
+      model.begin(entries.length + 1, timeMs, clockMs, (queue) => machine.queues.stats(queue)!)
     }
     const end = () => {
       const entry = entryOf(timeMs, frames, clockMs, model.wallMs)
@@ -266,6 +266,8 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
     'received',
     'failsOften',
     'deadLettered',
+    'deadLettersDeleted',
+    'slowConsumerEnded',
     'audited',
     'keyExpired',
     'outageCounted',

@@ -65,6 +65,8 @@ const queueColumns = fieldsOf<Queue>()(
     deadLetterAuthor: since(7, text, ''),
     deletedSources: since(7, joined('\0'), []),
     usedBy: since(10, integer, 0),
+    backlogMs: since(11, real, NEVER),
+    backlogEnd: since(11, integer, 0),
   },
   [
     'bindings',

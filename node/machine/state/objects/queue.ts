@@ -145,6 +145,12 @@ export class Queue {
   readonly schedule: Timer<Due>
   /** The timer that fires when the queue has been unused for its `expiresMs`. */
   readonly idleExpiry: Timer<Due>
+  /**
+   * For a customer's private queue: it had a backlog at the machine time `backlogMs`, which is worked off once `settled`
+   * reaches `backlogEnd`. Only lifecycle/slow-consumers.ts uses these fields.
+   */
+  backlogMs = Number.POSITIVE_INFINITY
+  backlogEnd = 0
   published = 0
   delivered = 0
   settled = 0

@@ -33,6 +33,17 @@ export function roomInShare(state: State, customer: string, quota: Quota, unused
   return halfOfRest(unused - received, usedByCustomer(state, customer, quota) - allowanceOf(state, customer, quota))
 }
 
+/**
+ * Whether the customer may keep another dead letter of a message that others have sent. No refusal slows those down, so
+ * they are limited apart, to as much again as `diskBytes`, or else `queuedMessages`. The customer must have one of these.
+ */
+export function mayReceiveDeadLetter({ users, usage }: State, customer: string): boolean {
+  const { quotas } = users.get(customer)!
+  const quota = quotas.diskBytes === undefined ? 'queuedMessages' : 'diskBytes'
+  const { received, receivedByUser } = usage[quota]
+  return halfOfRest(quotas[quota]! - receivedByUser.of(customer), received.of(customer)) > 0
+}
+
 /** Returns how much of `unused` a customer may add to `own`, so that it has at most half of what the others leave. */
 export function halfOfRest(unused: number, own: number): number {
   return Math.min(unused, Math.ceil((unused - Math.max(0, own)) / 2))

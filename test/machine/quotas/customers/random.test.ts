@@ -15,23 +15,39 @@ it('one customer can neither exceed the quota nor lock the other out', { timeout
   const refusals = (await fc.sample(fc.noBias(fc.nat()), { numRuns: runs(200) })).flatMap(runCustomers).join('\n')
   for (const cause of ['bytes on disk', 'dead letters', 'dedup ids', 'Redis keys', 'schedules', 'for queues'])
     expect(refusals.includes(cause), cause).toBe(true)
+  for (const loss of ['slowConsumerEnded', 'deadLettersDeleted']) expect(refusals.includes(loss), loss).toBe(true)
 })
 
 it.for([
   mutate('a dead letter counts for nobody', 'beyond the quota', [
-    'node/machine/delivery/dead-letters.ts',
+    'node/machine/delivery/dead-letter-owners.ts',
     'if (isOfCustomer) return',
     'if (false) return',
   ]),
-  mutate("rejected notices count toward the user's quota", "Bob's (value|order) is refused", [
-    'node/machine/delivery/dead-letters.ts',
-    'receivedBy(creator)',
-    'creator',
-  ]),
+  mutate(
+    "rejected notices count toward the user's quota",
+    "Bob's (value|order) is refused|messages of others are kept",
+    ['node/machine/delivery/dead-letter-owners.ts', 'receivedBy(receiver)', 'receiver'],
+  ),
   mutate('failed orders count for the creator of their queue', "Bob's notice is refused", [
-    'node/machine/delivery/dead-letters.ts',
+    'node/machine/delivery/dead-letter-owners.ts',
     '!isOfSameUser && !isOfCustomer',
     '!isOfSameUser',
+  ]),
+  mutate(
+    "a customer's rejections count for the sender or the queue's creator",
+    "Bob's \\w+ is refused|beyond the quota|are kept",
+    ['node/machine/delivery/dead-letter-owners.ts', '? consumer : queue.creator', '? queue.creator : queue.creator'],
+  ),
+  mutate('received dead letters have no limit', 'messages of others are kept', [
+    'node/machine/delivery/dead-letters.ts',
+    '!mayReceiveDeadLetter(state, receiver)',
+    'false',
+  ]),
+  mutate('a stalled page keeps its session', "Bob's \\w+ is refused", [
+    'node/machine/lifecycle/slow-consumers.ts',
+    'if (excess <= 0 ||',
+    'if (true ||',
   ]),
   mutate('a value counts only for the user', "Bob's \\w+ is refused", [
     'node/machine/delivery/streams.ts',

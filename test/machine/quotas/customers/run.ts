@@ -1,6 +1,7 @@
 /**
  * Random calls of two customers. Whatever Ann does, the stored bytes stay within the quota, Bob's order is accepted, and
- * it is served after at most one of her keys, and the backend can notify him. The checks read what the queues and stores hold, and not the counters of
+ * it is served after at most one of her keys, and the backend can notify him. What she rejects of others' messages stays
+ * within a second amount of that size. The checks read what the queues and stores hold, and not the counters of
  * the quotas.
  */
 import assert from 'node:assert/strict'
@@ -25,7 +26,12 @@ const QUOTAS = { diskBytes: 20_000, queuedMessages: 40, dedupIds: 12, redisKeys:
 /** Ann's orders that fail would fill them. */
 const OF_BACKEND = { diskBytes: 6_000, queuedMessages: 6 }
 const OWN = ['own.{{sub}}.#']
-const RIGHTS = { write: ['orders', 'events'], publish: ['cart.{{sub}}'], queues: OWN, configure: OWN }
+const RIGHTS = {
+  write: ['orders', 'events', 'own.*.chat', 'own.*.tasks', 'own.*.page.*'],
+  publish: ['cart.{{sub}}'],
+  queues: OWN,
+  configure: OWN,
+}
 /** The size of all of Ann's messages, so that their number tells their bytes. */
 const SIZE = 900
 const FATES = [{}, { maxAttempts: 1 }, { deadLetter: 'failed' }, { deadLetter: 'archive' }, { ttlMs: 50 }] as const
@@ -37,8 +43,9 @@ class Shop {
   readonly backend: Client
   readonly ann: Client
   readonly bob: Client
-  /** The backend's notices that Ann has rejected. No quota bounds their bytes, since the backend is not refused. */
-  rejectedNotices = 0
+  /** The messages of others that Ann has rejected, and that were kept as dead letters. */
+  received = 0
+  hasStalled = false
   #numbers = 0
 
   constructor(seed: number) {
@@ -64,6 +71,8 @@ class Shop {
     this.ann = open('customer sub=ann')
     this.bob = open('customer sub=bob')
     assert.equal(codeOf(this.ann.control({ type: 'declareQueue', queue: 'own.ann.inbox' })), 'ok')
+    assert.equal(codeOf(this.ann.control({ type: 'declareQueue', queue: 'own.ann.chat' })), 'ok')
+    assert.equal(codeOf(this.backend.control({ type: 'declareQueue', queue: 'own.ann.tasks' })), 'ok')
     const settings = this.random.pick([{}, { deadLetter: 'archive' }])
     assert.equal(codeOf(this.root.control({ type: 'configureQueue', queue: 'own.ann.inbox', settings })), 'ok')
   }
@@ -111,6 +120,25 @@ class Shop {
     return indexes
   }
 
+  /** Ann rejects all that `from` sends to one of her queues. */
+  reject(from: Client, queue: string, count: number): void {
+    const kept = () => this.world.machine.queues.stats(queue)!.deadLettered
+    const before = kept()
+    this.send(from, `#${queue}`, Array(count).fill({}))
+    this.work(this.ann, queue, count, 'rejected')
+    this.received += kept() - before
+  }
+
+  /** Ann opens a page that handles nothing of what `from` sends to it. */
+  stall(from: Client, count: number): void {
+    const page = this.world.open({ isLocal: true, leaseMs: 300_000, user: 'customer sub=ann' })
+    const queue = this.name('own.ann.page.')
+    if (codeOf(page.control({ type: 'declareQueue', queue, durable: false, exclusive: true })) !== 'ok') return
+    page.consume(queue, this.random.oneOf(1, 100), 300_000)
+    this.send(from, `#${queue}`, Array(count).fill({}))
+    this.hasStalled = true
+  }
+
   /** Does what the leader does with the dead letters for a stream. */
   archive(): void {
     const { streams } = this.world.machine
@@ -124,9 +152,10 @@ class Shop {
 
   get storedBytes(): number {
     return this.world.machine.inspect(({ queues, streams, streamDeadLetters, flows }) => {
-      let bytes = SIZE * (streamDeadLetters.count - this.rejectedNotices)
+      let bytes = SIZE * (streamDeadLetters.count - this.received)
       for (const { resultBytes } of flows.byId.values()) bytes += resultBytes
-      for (const { length } of queues.values()) bytes += SIZE * length
+      // Her pages hold only the messages of others, which count for those.
+      for (const { length, owner } of queues.values()) if (owner === undefined) bytes += SIZE * length
       for (const { compacted, partitions, delayed } of streams.values())
         bytes += SIZE * delayed + (compacted?.valueBytes ?? partitions[0]!.bytes)
       return bytes
@@ -205,14 +234,10 @@ const callsOfAnn: readonly ((shop: Shop, some: number[]) => unknown)[] = [
     )
     shop.work(shop.ann, queue, some.length, 'rejected')
   },
-  (shop, some) => {
-    shop.send(
-      shop.backend,
-      '#own.ann.inbox',
-      some.map(() => ({})),
-    )
-    shop.rejectedNotices += shop.work(shop.ann, 'own.ann.inbox', some.length, 'rejected').length
-  },
+  (shop, some) => shop.reject(shop.backend, 'own.ann.inbox', some.length),
+  (shop, some) => shop.reject(shop.bob, 'own.ann.chat', some.length),
+  (shop, some) => shop.reject(shop.random.oneOf(shop.backend, shop.bob), 'own.ann.tasks', some.length),
+  (shop, some) => shop.stall(shop.random.oneOf(shop.backend, shop.backend, shop.bob), some.length),
   (shop) => shop.control(shop.ann, scheduleOf(shop.name('own.ann.'), 'ann')),
   (shop, some) =>
     shop.work(shop.root, 'orders', 2 * some.length, shop.random.oneOf('accepted', 'rejected', 'rejected', 'failed')),
@@ -227,6 +252,9 @@ function checkBob(shop: Shop): void {
   const { bob, root, world } = shop
   const passes = (what: string, effects: Effect[]) =>
     assert.doesNotMatch(JSON.stringify(effects), /"code"/, `Bob's ${what} is refused: ${JSON.stringify(effects)}`)
+  // A page may hold a burst for five seconds.
+  if (shop.hasStalled) for (const ms of [1_000, 5_000]) world.advance(ms)
+  shop.hasStalled = false
   passes('value', shop.redis(bob, multi('SET own.bob.cart 1')))
   passes('queue', shop.control(bob, { type: 'declareQueue', queue: 'own.bob.inbox' }))
   passes('notice', shop.send(shop.backend, '#own.bob.inbox', [{}]))
@@ -251,7 +279,7 @@ function restarted(machine: Machine): Machine {
   return restored
 }
 
-/** Throws if a check fails. Returns the texts of the refusals that Ann has got. */
+/** Throws if a check fails. Returns the texts of the refusals that Ann has got, and the types of her losses. */
 export function runCustomers(seed: number): string[] {
   const shop = new Shop(seed)
   const { random, world } = shop
@@ -268,6 +296,7 @@ export function runCustomers(seed: number): string[] {
     world.advance(random.oneOf(1, 1, 120))
     shop.archive()
     assert(shop.storedBytes <= QUOTAS.diskBytes, `${shop.storedBytes} bytes are stored, beyond the quota`)
+    assert(SIZE * (shop.received - 1) <= QUOTAS.diskBytes / 2, `${shop.received} rejected messages of others are kept`)
     if (!random.chance(0.15)) continue
     checkBob(shop)
     assert.deepEqual(world.machine.inspect(brokenInvariants), [])
@@ -275,7 +304,7 @@ export function runCustomers(seed: number): string[] {
       const effects = twin.machine.apply(twin.entries + 1, 1, world.entries[twin.entries]!)
       const text = JSON.stringify(effects)
       assert.doesNotMatch(text, /Forbidden|Validation|NotFound/, `a call of this test is wrong: ${text}`)
-      refusals.push(...(text.match(/would exceed its share[^"]*/g) ?? []))
+      refusals.push(...(text.match(/would exceed its share[^"]*|slowConsumerEnded|deadLettersDeleted/g) ?? []))
     }
     assert.equal(twin.machine.stateHash(), world.machine.stateHash(), 'a restarted machine differs')
     twin.machine = restarted(world.machine)

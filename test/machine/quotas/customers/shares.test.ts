@@ -11,7 +11,7 @@ import { pipelineFrame } from '../../redis/client.ts'
 import { multi } from '../../redis/resident/commands.ts'
 import { MirroredWorld } from '../../support/checkpoints.ts'
 import { DEAD_LETTERS } from '../../support/scene.ts'
-import { type Client, deliveriesOf } from '../../support/world.ts'
+import { type Client, codeOf, deliveriesOf } from '../../support/world.ts'
 import { refusalsIn, SIZE, USAGE } from '../scene.ts'
 
 function shop(quotas: QuotaChanges, version?: number) {
@@ -99,14 +99,59 @@ describe("a customer's dead letter", () => {
     expect(usedByAnn()).toBe(USAGE)
   })
 
-  it("stays in the user's quota if another customer has sent the message, or two could fill the disks", () => {
-    const { ann, bob, root, world, send, rejectAll, usedByAnn } = shop({ queuedMessages: 8 })
-    root.control({ type: 'setUser', user: 'customer', rights: { write: ['own.#'] } })
-    ann.control({ type: 'declareQueue', queue: 'own.ann.inbox' })
-    send(bob, '#own.ann.inbox', [{}, {}])
-    rejectAll('own.ann.inbox', 2)
-    expect([usedByAnn('queuedMessages'), world.machine.users.usage('customer').queuedMessages]).toEqual([2, 2])
+  it.each(['its own queue', "a service's queue"])('takes nothing from the customer who sent it to %s', (where) => {
+    const { ann, bob, root, world, send, usedByAnn } = shop({ diskBytes: 99 * USAGE, queuedMessages: 8 })
+    const queue = 'own.ann.inbox'
+    root.control({ type: 'setUser', user: 'customer', rights: { write: ['own.#'], queues: ['own.{{sub}}.#'] } })
+    ;(where === 'its own queue' ? ann : root).control({ type: 'declareQueue', queue })
+    for (let round = 0; round < 3; round++) {
+      expect(send(bob, `#${queue}`, Array(4).fill({}))).toEqual([])
+      ann.settle(ann.receive(queue, 4).consumer, 1, 4, 'rejected')
+    }
+    expect([usedByAnn('queuedMessages'), world.machine.users.usage('customer').queuedMessages]).toEqual([12, 0])
   })
+
+  it.each(['rejected', 'failed'] as const)('is not charged to the service that created the queue (%s)', (outcome) => {
+    const { ann, root, world, send, usedByAnn } = shop({ diskBytes: 99 * USAGE })
+    const queue = 'own.ann.inbox'
+    root.control({ type: 'setUser', user: 'service', rights: { queues: ['#'] }, quotas: { queuedMessages: 3 } })
+    const service = world.open({ user: 'service', isLocal: true })
+    service.control({ type: 'declareQueue', queue })
+    root.control({ type: 'configureQueue', queue, settings: { maxAttempts: 1 } })
+    for (let round = 0; round < 2; round++) {
+      expect(send(service, `#${queue}`, [{}, {}, {}])).toEqual([])
+      ann.settle(ann.receive(queue, 3).consumer, 1, 3, outcome)
+    }
+    expect([usedByAnn(), world.machine.users.usage('service').queuedMessages]).toEqual([6 * USAGE, 0])
+  })
+
+  it("from its own group leaves the user's quotas", () => {
+    const { ann, root, world, send, usedByAnn } = shop({ diskBytes: 99 * USAGE, queuedMessages: 4 })
+    const [stream, queue] = ['own.ann.news', 'own.ann.news.group']
+    root.control({ type: 'declareStream', stream, retention: {}, bind: ['news'] })
+    expect(codeOf(ann.control({ type: 'declareGroup', stream, queue }))).toBe('ok')
+    send(root, 'news', Array(6).fill({}))
+    ann.settle(ann.receive(queue, 6).consumer, 1, 6, 'rejected')
+    expect([usedByAnn('queuedMessages'), world.machine.users.usage('customer').queuedMessages]).toEqual([6, 0])
+  })
+
+  it.each([{ diskBytes: 8 * USAGE, queuedMessages: 2 }, { queuedMessages: 8 }])(
+    'is deleted and reported once it has received half of what the others leave of %j',
+    (quotas) => {
+      const { ann, bob, root, send, ready } = shop(quotas)
+      const deleted = (customer: Client, queue: string) => {
+        customer.control({ type: 'declareQueue', queue })
+        send(root, `#${queue}`, Array(7).fill({}))
+        const effects = customer.settle(customer.receive(queue, 7).consumer, 1, 7, 'rejected')
+        return effects.filter(({ type }) => type === 'deadLettersDeleted')
+      }
+      expect([...deleted(ann, 'own.ann.inbox'), ...deleted(bob, 'own.bob.inbox')]).toEqual([
+        { type: 'deadLettersDeleted', customer: 'customer sub=ann', count: 3 },
+        { type: 'deadLettersDeleted', customer: 'customer sub=bob', count: 5 },
+      ])
+      expect(ready(DEAD_LETTERS)).toEqual([6])
+    },
+  )
 
   it('from before the upgrade still counts for nobody', () => {
     const { ann, world, send, rejectAll, usedByAnn, ready } = shop({ diskBytes: 4 * USAGE }, 10)
@@ -116,6 +161,101 @@ describe("a customer's dead letter", () => {
     expect(usedByAnn()).toBe(USAGE)
     rejectAll('orders', 1)
     expect([usedByAnn(), ready(DEAD_LETTERS)]).toEqual([USAGE, [2]])
+  })
+})
+
+describe("a customer's private queue", () => {
+  function pages(quotas: QuotaChanges = { queuedMessages: 10 }, version?: number) {
+    const made = shop({}, version)
+    const { root, world } = made
+    root.control({ type: 'setUser', user: 'service', rights: { queues: ['#'], publish: ['#'] }, quotas })
+    const service = world.open({ user: 'service', isLocal: true })
+    return {
+      ...made,
+      service,
+      subscribe(page: Client, queue: string, prefetch = 2, exclusive = true) {
+        expect(codeOf(page.control({ type: 'declareQueue', queue, durable: !exclusive, exclusive }))).toBe('ok')
+        return page.consume(queue, prefetch).consumer
+      },
+      notify: (queue: string, count: number, from = service) => made.send(from, `#${queue}`, Array(count).fill({})),
+      /** Returns the customers whose sessions end in that time. */
+      ended: (ms: number) =>
+        world.advance(ms).flatMap((effect) => (effect.type === 'slowConsumerEnded' ? effect.customer : [])),
+    }
+  }
+
+  it.each([{ queuedMessages: 10 }, { diskBytes: 10 * USAGE }])(
+    'ends with its session if it is stalled and holds over half of %j, also in flight',
+    (quotas) => {
+      const { ann, bob, world, subscribe, notify, ended } = pages(quotas)
+      subscribe(ann, 'own.ann.a', 100)
+      subscribe(ann, 'own.ann.b')
+      subscribe(bob, 'own.bob.a')
+      expect([notify('own.ann.a', 5), ended(60_000)]).toEqual([[], []])
+      expect([notify('own.ann.b', 5), notify('own.bob.a', 1).length]).toEqual([[], 1])
+      expect(world.advance(1_000)).toMatchObject([
+        { type: 'slowConsumerEnded', customer: 'customer sub=ann', publisher: 'service' },
+        { type: 'detached', reason: 'slowConsumer' },
+      ])
+      expect([world.machine.users.usage('service').queuedMessages, notify('own.bob.a', 1)]).toEqual([0, []])
+    },
+  )
+
+  it('has five seconds for a burst, and stays while it keeps up', () => {
+    const { ann, subscribe, notify, ended } = pages()
+    const consumer = subscribe(ann, 'own.ann.a', 100)
+    notify('own.ann.a', 10)
+    for (let round = 0; round < 5; round++) {
+      expect(ended(4_000)).toEqual([])
+      ann.settle(consumer, 1 + 10 * round, 10)
+      expect(notify('own.ann.a', 10)).toEqual([])
+    }
+    expect([ended(4_000), ended(1_000)]).toEqual([[], ['customer sub=ann']])
+  })
+
+  it('ends if it is the largest of several stalled ones, which together hold over half', () => {
+    const { ann, bob, world, subscribe, notify, ended } = pages()
+    const joe = world.open({ user: 'customer sub=joe', isLocal: true })
+    for (const [page, queue, count] of [
+      [ann, 'own.ann.a', 2],
+      [bob, 'own.bob.a', 3],
+      [joe, 'own.joe.a', 2],
+    ] as const) {
+      subscribe(page, queue)
+      notify(queue, count)
+    }
+    expect([ended(5_000), ended(60_000)]).toEqual([['customer sub=bob'], []])
+  })
+
+  it('ends if it fills the share of another customer, but not for its own messages', () => {
+    const { ann, bob, root, limit, subscribe, notify, ended } = pages()
+    limit({ queuedMessages: 100 })
+    root.control({ type: 'setUser', user: 'customer', rights: { write: ['own.#'], queues: ['own.{{sub}}.#'] } })
+    subscribe(ann, 'own.ann.a')
+    expect([notify('own.ann.a', 50, ann), ended(60_000)]).toEqual([[], []])
+    expect([notify('own.ann.a', 25, bob), ended(1_000)]).toEqual([[], ['customer sub=ann']])
+  })
+
+  it('is not stalled by messages that their sender has delayed, but by those that it retries later', () => {
+    const { ann, service, send, subscribe, ended } = pages()
+    const consumer = subscribe(ann, 'own.ann.a', 100)
+    send(service, '#own.ann.a', Array(10).fill({ delayMs: 61_000 }))
+    expect([ended(60_000), ended(1_000)]).toEqual([[], []])
+    ann.settleItems({ consumer, firstDelivery: 1, count: 10, outcome: SettleOutcome.released, ms: 1_000 })
+    expect([ended(1_000), ended(4_000)]).toEqual([[], ['customer sub=ann']])
+  })
+
+  it('differs from a durable queue, from that of a user without claims, and from one before the upgrade', () => {
+    const { ann, root, subscribe, notify, ended } = pages()
+    subscribe(ann, 'own.ann.durable', 2, false)
+    subscribe(root, 'other')
+    expect([notify('own.ann.durable', 5), notify('other', 5), ended(60_000)]).toEqual([[], [], []])
+
+    const old = pages(undefined, 10)
+    old.subscribe(old.ann, 'own.ann.a')
+    expect([old.notify('own.ann.a', 10), old.ended(60_000)]).toEqual([[], []])
+    old.world.raise(11)
+    expect(old.ended(5_000)).toEqual(['customer sub=ann'])
   })
 })
 
