@@ -146,6 +146,8 @@ export interface TrafficMetrics {
   readonly refused: ReadonlyMap<string, number>
   /** Messages dead-lettered in the whole cluster since this node started, by reason. */
   readonly deadLettered: ReadonlyMap<string, number>
+  /** What customers have lost so that they stop nobody else, in the whole cluster since this node started. */
+  readonly customers: { readonly deadLettersDeleted: number; readonly slowConsumersEnded: number }
   /** This node's client connections, by state. */
   readonly clients: {
     readonly serving: number

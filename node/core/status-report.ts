@@ -426,9 +426,9 @@ function progressOf({ matchIndex, lagEntries, mode, doubt }: PeerStatus): Member
 
 function trafficMetrics(gateway: Gateway): TrafficMetrics {
   const { congested, connections, sendBudget, sessions, throttledSeconds, traffic } = gateway
-  const { received, confirmed, refused, deadLettered } = traffic
+  const { received, confirmed, refused, deadLettered, customers } = traffic
   const clients = { serving: sessions - congested, joining: Math.max(0, connections - sessions), slow: congested }
-  return { received, confirmed, refused, deadLettered, clients, sendBudget, throttledSeconds }
+  return { received, confirmed, refused, deadLettered, customers, clients, sendBudget, throttledSeconds }
 }
 
 function linkSource(machine: Machine, gateway: Gateway, nowMs: number): NonNullable<StateMetrics['links']> {

@@ -161,6 +161,7 @@ class HandMadeSource implements AdminSource {
         ['NotFound', 1],
       ]),
       deadLettered: new Map([['expired', 11]]),
+      customers: { deadLettersDeleted: 12, slowConsumersEnded: 13 },
       clients: { serving: 4, joining: 2, slow: 1 },
       sendBudget: { bytes: 0, bytesMax: 2 ** 27, dropped: 0 },
     }
@@ -339,6 +340,8 @@ describe('/metrics', () => {
       'meshmq_messages_rejected_total 2',
       'meshmq_messages_failed_total 9',
       'meshmq_messages_failed_often_total 8',
+      'meshmq_customer_dead_letters_deleted_total 12',
+      'meshmq_customer_sessions_ended_total 13',
       'meshmq_messages_redriven_total 5',
       'meshmq_queue_dead_lettered_total{queue="billing"} 6',
       'meshmq_dead_letters 4',

@@ -233,7 +233,7 @@ function addSchedules(registry: Registry, { count, paused, problems }: ScheduleM
 }
 
 function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
-  const { received, confirmed, refused, deadLettered, clients, sendBudget } = traffic
+  const { received, confirmed, refused, deadLettered, customers, clients, sendBudget } = traffic
   const counter = (name: string, help: string, value: number) =>
     addCounter(registry, `meshmq_messages_${name}_total`, help, value)
   counter('received', 'Messages that clients of this node published since its start', received)
@@ -251,6 +251,18 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
     'meshmq_messages_dead_lettered_total',
     'Messages that became dead letters in the cluster since this node started',
     deathReasons.map((reason) => [{ reason }, deadLettered.get(reason) ?? 0]),
+  )
+  addCounter(
+    registry,
+    'meshmq_customer_dead_letters_deleted_total',
+    'Dead letters that were deleted since this node started, because their customer had too many',
+    customers.deadLettersDeleted,
+  )
+  addCounter(
+    registry,
+    'meshmq_customer_sessions_ended_total',
+    "Sessions that were ended since this node started, because their stalled private queues filled a publisher's quota",
+    customers.slowConsumersEnded,
   )
   addGauges(
     registry,
