@@ -98,13 +98,10 @@ it('Each query of a burst has its own time, however long the application takes t
   const clock = new ManualClock()
   // No timer fires while the application's loop runs.
   let blockedMs = 0
-  const blocked = { now: () => clock.now() + blockedMs, setTimer: clock.setTimer.bind(clock), defer: () => {} }
   const turnMs = clock.now()
+  clock.now = () => turnMs + blockedMs
   const problem = () => ({ code: 'Connection', message: '' }) as const
-  const queries = new Queries(
-    { clock: blocked, scheduleFlush: () => turnMs, scheduleCall: () => turnMs, problem },
-    5_000,
-  )
+  const queries = new Queries({ clock, scheduleFlush: () => turnMs, scheduleCall: () => turnMs, problem }, 5_000)
   const outcomes = Array.from({ length: 1_000 }, () => {
     const call = queries.ask('overrides', {})
     blockedMs += 5
