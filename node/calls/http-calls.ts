@@ -4,10 +4,10 @@
  */
 import type { Client } from '../../client/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
+import { errorFieldsOf } from '../adapters/shared/call-errors.ts'
 import { type CallRoutes, type Exchange, readName, setChallenge } from '../admin/index.ts'
 import { identityOf, type User } from '../auth/access.ts'
 import { Call, type CallOptions } from './call.ts'
-import { errorFieldsOf } from './error-fields.ts'
 import { statusOfCall } from './errors.ts'
 import { jobRoute, sendRoute } from './jobs.ts'
 import { requestRoute } from './request.ts'
