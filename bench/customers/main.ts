@@ -1,13 +1,14 @@
 /**
  * Compares a cluster that has many customers with one that has ten, and kills its leader: `npm run bench -- customers`.
- * Exits with 1 if a goal is missed.
+ * Also compares pages that each follow a key with bare connections. Exits with 1 if a goal is missed.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { integer, split } from '../option-values.ts'
 import { formatFigure, formatRuns, median, sleep, tableLine } from '../stats/figures.ts'
-import { describeMachine, meterCpu, requireRealDisk, totalResidentBytes } from '../stats/system.ts'
+import { describeMachine, meterCpu, meterThreads, requireRealDisk, totalResidentBytes } from '../stats/system.ts'
+import type { Activity } from './pages.ts'
 import { startProvider } from './provider.ts'
 import { Shop } from './shop.ts'
 
@@ -17,13 +18,16 @@ const RETURN_SECONDS_MAX = 30
 const IN_FLIGHT = 100
 /** Nodes send their heartbeats at this interval, so each run includes one round of them. */
 const RUN_MS = 5_000
+/** An idle reader of one key polls every 27.5 s, so this time includes two polls of each, and eleven heartbeats. */
+const IDLE_RUN_MS = 55_000
 
-const FIGURES = ['memory', 'cpu', 'idle', 'return']
+const FIGURES = ['memory', 'cpu', 'idle', 'return', 'keys']
 
 const text = (byDefault: string) => ({ type: 'string', default: byDefault }) as const
 const { values: flags } = parseArgs({
   options: {
     customers: text('10000'),
+    keys: text('100000'),
     figures: text(FIGURES.join()),
     reps: text('3'),
     port: text('7400'),
@@ -36,8 +40,10 @@ const [count, reps, port] = [
   integer('reps', flags.reps),
   integer('port', flags.port),
 ]
+const keys = integer('keys', flags.keys)
 const figures = split(flags.figures)
 if (figures.some((name) => !FIGURES.includes(name))) throw new Error(`--figures takes some of ${FIGURES.join()}`)
+if (figures.includes('keys') && keys < count) throw new Error('--keys must be at least --customers')
 requireRealDisk(flags.dir)
 const directory = mkdtempSync(path.resolve(flags.dir, 'bench-customers-'))
 const provider = await startProvider()
@@ -52,11 +58,8 @@ const loads: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
 
 try {
   console.log(describeMachine())
-  const many = await openShop(split(flags.profile))
-  await (figures.includes('memory') ? measureMemory(many) : many.addCustomers(provider, count))
-  if (figures.includes('cpu')) await measureMessages(many)
-  if (figures.includes('idle')) await measureIdle(many)
-  if (figures.includes('return')) await measureReturn(many)
+  if (figures.some((name) => name !== 'keys')) await measureSubscribers()
+  if (figures.includes('keys')) await measureKeys()
 } finally {
   await Promise.all(shops.map((shop) => shop.stop()))
   if (flags.profile === '') rmSync(directory, { recursive: true, force: true })
@@ -69,12 +72,43 @@ async function openShop(profile: string[] = []): Promise<Shop> {
   return shops.at(-1)!
 }
 
-async function measureMemory(shop: Shop): Promise<void> {
+async function measureSubscribers(): Promise<void> {
+  const many = await openShop(split(flags.profile))
+  await (figures.includes('memory') ? measureMemory(many) : many.addCustomers(provider, count))
+  if (figures.includes('cpu')) await measureMessages(many)
+  if (figures.includes('idle')) await measureIdle(many)
+  if (figures.includes('return')) await measureReturn(many)
+  await many.stop()
+}
+
+/** Both clusters have the keys and the connections, and are measured at the same time. The first run is a warm-up. */
+async function measureKeys(): Promise<void> {
+  const [bare, following] = [await openShop(), await openShop(split(flags.profile))]
+  for (const shop of [bare, following]) await shop.addKeys(keys)
+  await measureMemory(bare, 'none')
+  await measureMemory(following, 'follow')
+  const runs: [number[], number[]] = [[], []]
+  for (let round = 0; round <= reps; round++) {
+    const meters = [bare, following].map((shop) => meterThreads(shop.cluster.pids))
+    await sleep(IDLE_RUN_MS)
+    if (round > 0) for (const [i, cpu] of meters.entries()) runs[i]!.push((cpu().total / IDLE_RUN_MS) * 1e6)
+  }
+  // The figure counts only if the readers were alive.
+  await Promise.all(Array.from({ length: count }, () => following.notify()))
+  await following.delivered()
+  const header = ["The idle nodes' CPU time, ms per second", 'Only connected', `Following a key of ${keys}`, 'Ratio']
+  const ratio = judged(median(runs[1]) / median(runs[0]), CPU_RATIO_MAX)
+  const row = [`${count} pages`, ...runs.map((each) => formatRuns(each)), ratio]
+  console.log([header, header.map(() => '---'), row].map(tableLine).join(''))
+}
+
+async function measureMemory(shop: Shop, activity: Activity = 'subscribe'): Promise<void> {
   const measure = async () => [await shop.heapBytes(), totalResidentBytes(shop.cluster.pids)] as const
   const before = await measure()
-  const seconds = await secondsOf(() => shop.addCustomers(provider, count))
+  const seconds = await secondsOf(() => shop.addCustomers(provider, count, activity))
   const [heap, resident] = (await measure()).map((bytes, i) => formatFigure((bytes - before[i]!) / count / 1_000))
-  console.log(`${count} customers have logged in and subscribed in ${formatFigure(seconds)} s`)
+  const done = { subscribe: ' and subscribed', follow: ' and begun to follow their keys', none: '' }[activity]
+  console.log(`${count} customers have logged in${done} in ${formatFigure(seconds)} s`)
   console.log(`Memory for each, on all three nodes together: ${heap} kB of live heap, ${resident} kB resident`)
 }
 

@@ -1,4 +1,4 @@
-/** A process with the clients of many customers. Each has a subscription of its own. */
+/** A process with the clients of many customers. Each has a subscription or a key of its own, or is only connected. */
 import { readBuild } from '../build.ts'
 import { inGroups } from '../in-groups.ts'
 
@@ -7,22 +7,34 @@ export interface Customer {
   readonly token: string
 }
 
+export type Activity = 'subscribe' | 'follow' | 'none'
+
 /** Without `customers`, the process only answers with the number of distinct messages that have arrived. */
 export interface PagesCall {
   readonly servers?: readonly string[]
   readonly customers?: readonly Customer[]
+  readonly activity?: Activity
 }
 
 const { connect } = (await import(readBuild().sdk)) as typeof import('../../client/index.ts')
 const received = new Set<unknown>()
 
 process.on('disconnect', () => process.exit())
-process.on('message', async ({ servers = [], customers = [] }: PagesCall) => {
+process.on('message', async ({ servers = [], customers = [], activity }: PagesCall) => {
   await inGroups(customers.length, async (i) => {
     const { subject, token } = customers[i]!
     const client = await connect({ servers: [...servers], token, logger: false })
-    await client.subscribe(`inbox.${subject}.#`, ({ body }) => void received.add(body))
+    if (activity === 'subscribe') await client.subscribe(`inbox.${subject}.#`, ({ body }) => void received.add(body))
+    if (activity !== 'follow') return
+    const reader = client.stream('notices').read({ key: subject })
+    // Each key has one old notice.
+    await reader.next()
+    void collect(reader)
   })
   process.send!(received.size)
 })
 process.send!(0)
+
+async function collect(messages: AsyncIterable<{ readonly body: unknown }>): Promise<void> {
+  for await (const { body } of messages) received.add(body)
+}

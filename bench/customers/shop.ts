@@ -8,10 +8,11 @@ import type { Client } from '../../client/index.ts'
 import { BenchCluster, type ClusterOptions } from '../brokers/cluster.ts'
 import { readBuild } from '../build.ts'
 import { sleep } from '../stats/figures.ts'
-import type { PagesCall } from './pages.ts'
+import type { Activity, PagesCall } from './pages.ts'
 import type { Provider } from './provider.ts'
 
 const CUSTOMERS_PER_PROCESS = 5_000
+const NOTICES_IN_FLIGHT = 1_000
 const POLL_MS = 20
 const DELIVERY_MS_MAX = 120_000
 /** With these options, a signal makes a node collect its garbage and log the size of its heap. */
@@ -25,6 +26,8 @@ export class Shop {
   readonly #token: string
   readonly #pages: ChildProcess[] = []
   readonly #subjects: string[] = []
+  /** The keys of the stream of notices that no customer has got yet. Undefined without that stream. */
+  #freeKeys: string[] | undefined
   #sent = 0
 
   static async start(
@@ -47,7 +50,7 @@ export class Shop {
     )
     await shop.#service.admin.setUser('customer', {
       trust: { 'shop:aud=web': true },
-      rights: { subscribe: ['inbox.{{sub}}.#'] },
+      rights: { subscribe: ['inbox.{{sub}}.#'], read: ['#key:notices/{{sub}}.#'] },
       quotas: {
         messagesPerSecond: 20,
         bytesPerSecond: 65_536,
@@ -64,10 +67,24 @@ export class Shop {
     this.#token = token
   }
 
-  /** Resolves when all these customers have logged in and subscribed. */
-  async addCustomers(provider: Provider, count: number): Promise<void> {
+  /** Creates the stream of notices, with one notice for each key. Customers who are added later get one of these keys. */
+  async addKeys(count: number): Promise<void> {
+    const stream = this.#service.stream('notices')
+    await stream.declare({ bind: ['inbox.#'], retention: 'forever', keys: true, maxKeys: count })
+    this.#freeKeys = Array.from({ length: count }, () => randomUUID())
+    for (let at = 0; at < count; at += NOTICES_IN_FLIGHT) {
+      const keys = this.#freeKeys.slice(at, at + NOTICES_IN_FLIGHT)
+      await Promise.all(keys.map((key) => stream.append('welcome', 'old', { key })))
+    }
+  }
+
+  /** Resolves when all these customers have logged in and begun their activity. */
+  async addCustomers(provider: Provider, count: number, activity: Activity = 'subscribe'): Promise<void> {
     for (let left = count; left > 0; left -= CUSTOMERS_PER_PROCESS) {
-      const subjects = Array.from({ length: Math.min(left, CUSTOMERS_PER_PROCESS) }, () => randomUUID())
+      const subjects = Array.from(
+        { length: Math.min(left, CUSTOMERS_PER_PROCESS) },
+        () => this.#freeKeys?.pop() ?? randomUUID(),
+      )
       const customers = await Promise.all(
         subjects.map(async (subject) => ({ subject, token: await provider.tokenOf(subject) })),
       )
@@ -75,13 +92,14 @@ export class Shop {
       this.#pages.push(pages)
       this.#subjects.push(...subjects)
       await once(pages, 'message')
-      await ask(pages, { servers: this.cluster.urls, customers })
+      await ask(pages, { servers: this.cluster.urls, customers, activity })
     }
   }
 
   /** Sends a message to the customer with this number, or else to the customers in turn. */
   notify(customer = this.#sent): Promise<unknown> {
-    return this.#service.publish(`inbox.${this.#subjects[customer % this.#subjects.length]}.news`, this.#sent++)
+    const subject = this.#subjects[customer % this.#subjects.length]
+    return this.#service.publish(`inbox.${subject}.news`, this.#sent++, this.#freeKeys && { key: subject })
   }
 
   /** Resolves when every message so far has reached its customer. */
