@@ -22,6 +22,7 @@ export const minimumCoverage: Partial<Record<keyof RunCounts, number>> = {
   streamsLeft: 80,
   streamsThrown: 35,
   streamsBroken: 4,
+  streamsOutlastingNodes: 70,
   largeChunks: 380,
   resultsOfAll: 1_300,
   responderLists: 350,

@@ -277,7 +277,7 @@ class Run {
       run: (ms, until) => this.#advance(ms, until),
       conclude: () => this.#conclude(),
     }
-    await this.#side?.check(context)
+    await this.#side?.check({ ...context, swarm: this.#swarm })
     if (extension !== undefined) await extension.check(context)
     const { trial } = this.#features
     if (trial !== undefined) await runTrial(trial, context)

@@ -1,18 +1,14 @@
 /** Further clients that run beside the usual workload in some seeds, with a check of their own on the healed cluster. */
-import type { Trace } from '../simulation/trace.ts'
 import type { Random } from '../support/random.ts'
 import type { Actor, ActorContext } from './actors.ts'
 import type { SimulatedClient } from './client.ts'
-import type { SimulatedNode } from './node.ts'
+import type { CheckContext } from './final-checks/context.ts'
+import type { Swarm } from './swarm.ts'
 
 export type CreateActor = (process: SimulatedClient, random: Random) => Actor
 
-/** The part of a final check's context that is needed here. */
-export interface SideContext {
-  readonly nodes: readonly SimulatedNode[]
-  readonly shared: ActorContext
-  readonly trace: Trace
-  readonly run: (ms: number, until?: () => boolean) => Promise<void>
+export interface SideContext extends CheckContext {
+  readonly swarm: Swarm
 }
 
 export interface SideWorkload {

@@ -21,6 +21,7 @@ interface Reading {
   readonly leavesAt?: number
   /** The socket breaks after the first chunk. Other faults seldom hit a stream's parts in flight. */
   readonly breaks?: boolean
+  readonly onChunk?: () => void
 }
 
 export class Caller extends ServiceActor {
@@ -38,7 +39,12 @@ export class Caller extends ServiceActor {
         ...(random.chance(0.25) && { leavesAt: random.below(stream.chunks + 1) }),
         breaks: stream.chunks > 5 && random.chance(0.15),
       }
-      this.#call((order, options) => this.#read({ ...order, stream }, options, reading))
+      // Some streams last long enough to meet the death of a node, and wait long enough to outlast it.
+      const patient = random.chance(0.15) && { timeoutMs: 8_000, waitMs: random.below(600) }
+      this.#call((order, options) => {
+        const own = { ...order, ...patient, stream }
+        return this.#read(own, { ...options, timeoutMs: own.timeoutMs }, reading)
+      })
     } else if (random.chance(0.5)) this.follow(this.#list(), () => {})
     else for (let i = 0; i < 25; i++) this.#call((order, options) => this.#request(order, options))
   }
@@ -81,6 +87,14 @@ export class Caller extends ServiceActor {
       this.expect(isDeepStrictEqual(found.sort(), services.toSorted()), 'all responders are found', `${found}`)
   }
 
+  /** Reads a stream that lasts for two seconds. */
+  readSlowly(timeoutMs: number): { id: string; ended: Promise<void>; hasBegun: () => boolean } {
+    const order = this.#order(false, { timeoutMs, waitMs: 500, stream: { chunks: 40, bytes: 20 } })
+    let hasBegun = false
+    const ended = this.#read(order, { timeoutMs }, { onChunk: () => (hasBegun = true) })
+    return { id: order.id, ended, hasBegun: () => hasBegun }
+  }
+
   async #request(order: Order, options: RequestOptions): Promise<void> {
     const request = this.watch(`request ${order.id}`, order.timeoutMs, this.client!.request(FRONT, order, options))
     const { body } = await request.catch((error) => this.#rethrow(order, error))
@@ -112,7 +126,7 @@ export class Caller extends ServiceActor {
   async #read(
     order: Order,
     options: RequestOptions,
-    { pausesAt, pauseMs = 0, leavesAt, breaks }: Reading,
+    { pausesAt, pauseMs = 0, leavesAt, breaks, onChunk }: Reading,
   ): Promise<void> {
     const { counts } = this.history
     const { id, timeoutMs, throws } = order
@@ -130,6 +144,7 @@ export class Caller extends ServiceActor {
           'a stream has no gap or repeat',
           `${id}: ${index} at ${read}`,
         )
+        onChunk?.()
         if (bytes === LARGE_BYTES) counts.largeChunks++
         if (breaks && read === 0 && this.shared.isBusy) this.process.breakSockets()
         if (read === pausesAt) await sleep(this.process.clock, pauseMs)

@@ -47,6 +47,8 @@ export const noServiceCounts = {
   streamsThrown: 0,
   /** Streams that a fault has ended after their first chunk. */
   streamsBroken: 0,
+  /** Streams that were whole although the node of their reader or responder was killed on the healed cluster. */
+  streamsOutlastingNodes: 0,
   largeChunks: 0,
   resultsOfAll: 0,
   responderLists: 0,
@@ -91,6 +93,11 @@ export class History {
     }
     runs.push({ process, responder })
     this.#check(id)
+  }
+
+  /** The processes whose handlers have run for the call. */
+  processesOf(id: string): string[] {
+    return this.#calls.get(id)!.runs.map(({ process }) => process)
   }
 
   failed(id: string, error: MeshError): void {

@@ -17,6 +17,27 @@ export const serviceMutations: readonly Mutation[] = [
     '    if (!reply.unseen) {\n',
     "    if (!reply.unseen && reply.code !== 'Remote') {\n",
   ]),
+  mutate('take the chunks of a part that is sent again', 'a stream has no gap or repeat', [
+    'client/request/chunk-receiver.ts',
+    'chunks.slice(this.#received - first))',
+    'chunks)',
+  ]),
+  mutate('keep no ticket of a stream', 'a stream outlasts the death of a node', [
+    'client/request/chunk-receiver.ts',
+    "    if (typeof ticket === 'string') this.ticket = encoder.encode(ticket)\n",
+    '',
+  ]),
+  mutate("fail a stream when its responder's node is lost", 'a stream outlasts the death of a node', [
+    'node/requests/requests.ts',
+    'hasLeft || waiting.windowBytes > 0 ||',
+    'hasLeft ||',
+  ]),
+  mutate("request a stream again when its responder's node is lost", 'a request runs at most once', [
+    'node/requests/requests.ts',
+    '      if (responder !== undefined && mayAnswer) waiting.node = at\n',
+    '      if (waiting.windowBytes > 0 && waiting.release()) this.#pickAfterBarrier(requester, request, waiting)\n' +
+      '      else if (responder !== undefined && mayAnswer) waiting.node = at\n',
+  ]),
   mutate('count a stream as load after it has ended', 'nothing outlives its request', [
     'node/requests/waiting-requests.ts',
     '      record.load.streams--\n      if (isFailure) record.load.failed()\n',

@@ -10,6 +10,7 @@ import type { CreateActor, SideContext, SideWorkload } from '../side-workload.ts
 import { Caller } from './caller.ts'
 import { History } from './history.ts'
 import { certify } from './logins.ts'
+import { killNodeOfStream } from './node-death.ts'
 import { Service } from './service.ts'
 import type { ServiceActor } from './service-actor.ts'
 
@@ -81,6 +82,7 @@ class Services implements SideWorkload {
       await run(ENDED_WITHIN_MS, () => end !== undefined)
       if (end !== 'succeeded') throw new Violation('a healed cluster serves', `${caller.process.name}: ${end}`)
     }
+    await killNodeOfStream(context, this.#alive.find((actor) => actor instanceof Caller)!, this.#history)
     await this.#expectNothingLeft(context)
   }
 
