@@ -54,8 +54,8 @@ export interface PeerReply {
   /** True if the message is a part of a stream, which does not end the request. */
   readonly isPart?: boolean
   /**
-   * The session that has sent a part or an error. The requester of a stream knows the nonce from its ticket, so that
-   * alone proves nothing. Absent if a node has made the reply, or a node of 0.8.0 has passed it on.
+   * The session that has sent a part, or has given the request up. The requester of a stream knows the nonce from its
+   * ticket, so that alone proves nothing. Absent in other replies, and if a node of 0.8.0 has passed the reply on.
    */
   readonly responder?: number | undefined
   /**
