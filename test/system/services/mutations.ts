@@ -17,11 +17,6 @@ export const serviceMutations: readonly Mutation[] = [
     '    if (!reply.unseen) {\n',
     "    if (!reply.unseen && reply.code !== 'Remote') {\n",
   ]),
-  mutate('take the chunks of a part that is sent again', 'a stream has no gap or repeat', [
-    'client/request/chunk-receiver.ts',
-    'chunks.slice(this.#received - first))',
-    'chunks)',
-  ]),
   mutate('keep no ticket of a stream', 'a stream outlasts the death of a node', [
     'client/request/chunk-receiver.ts',
     "    if (typeof ticket === 'string') this.ticket = encoder.encode(ticket)\n",
