@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { type Client, callTopic, eventTopic, queueContract, streamedCallTopic, topic } from '../../client/index.ts'
 import { TestMesh } from '../../node/testing/index.ts'
+import type {} from '../client/message/contract-types.ts'
 
 const Digits = z.string().regex(/^\d+$/)
 const [Count, SlowCount] = [Digits.transform(Number), Digits.transform(async (text) => Number(text))]
