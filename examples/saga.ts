@@ -1,5 +1,6 @@
 /**
- * A saga: a trip needs a flight, a hotel and a car from three services. If one refuses, the earlier bookings are cancelled.
+ * A saga: a trip needs a flight, a hotel and a car from three services. If one refuses, or fails in all its attempts, the
+ * bookings are cancelled.
  *
  * The saga's state is its message. Each step acknowledges that and sends the next in one transaction, so a crash neither
  * loses nor forks a saga. A step may run twice, so the services take the trip's id as an idempotency key.
@@ -8,7 +9,7 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { connect, type MeshError } from 'meshmq'
+import { callTopic, connect, type Message, queueContract } from 'meshmq'
 import { startNode } from 'meshmq/node'
 
 const server = 'ws://127.0.0.1:7414'
@@ -17,52 +18,82 @@ const node = await startNode({ id: 'n1', listen: '127.0.0.1:7414', dataDir, clus
 await node.ready()
 const client = await connect(server, { logger: false })
 
-const STEPS = ['flight', 'hotel', 'car']
-const bookings = new Set<string>()
-for (const service of STEPS) {
-  await client.respond<string>(`${service}.book`, ({ body: trip }) => {
-    if (service === 'car' && trip === 'venice') throw Object.assign(new Error('no cars'), { code: 'SoldOut', data: {} })
-    bookings.add(`${trip} ${service}`)
-  })
-  await client.respond<string>(`${service}.cancel`, ({ body: trip }) => bookings.delete(`${trip} ${service}`))
-}
-
 interface Saga {
   readonly trip: string
-  /** How many of the steps are booked. */
+  /** How many of the steps are booked, or may be. */
   readonly booked: number
-  readonly isUndoing: boolean
 }
 
-/** Any error but a refusal leaves the outcome open, so the step is retried. */
-async function advance({ trip, booked, isUndoing }: Saga): Promise<Saga> {
-  try {
-    await client.request(isUndoing ? `${STEPS[booked - 1]}.cancel` : `${STEPS[booked]}.book`, trip)
-    return { trip, booked: isUndoing ? booked - 1 : booked + 1, isUndoing }
-  } catch (error) {
-    if (((error as MeshError).cause as { code?: string } | undefined)?.code !== 'SoldOut') throw error
-    return { trip, booked, isUndoing: true }
-  }
-}
+const steps = ['flight', 'hotel', 'car'].map((service) => ({
+  service,
+  book: callTopic<string, void, { SoldOut: { service: string } }>(`${service}.book`),
+  cancel: callTopic<string, void>(`${service}.cancel`),
+}))
+const booking = queueContract<Saga>('booking-trips')
+const stuck = queueContract<Saga>('stuck-trips')
+const cancelling = queueContract<Saga>('cancelling-trips')
+const ended = queueContract<Saga>('ended-trips')
 
-const [running, ended] = [client.queue<Saga>('trips'), client.queue<Saga>('ended-trips')]
-await Promise.all([running.declare(), ended.declare()])
-await running.consume(async (message) => {
-  const next = await advance(message.body)
-  const isOver = next.booked === (next.isUndoing ? 0 : STEPS.length)
-  await client.transaction((tx) => {
-    tx.ack(message)
-    tx.send(isOver ? ended : running, next)
+const bookings = new Map<string, 'booked' | 'cancelled'>()
+for (const { service, book, cancel } of steps) {
+  await client.respond(book, ({ body: trip }) => {
+    if (service === 'car' && trip === 'venice') throw book.error('SoldOut', { service })
+    // A request that has timed out may still run after its cancellation, and must not book again.
+    bookings.getOrInsert(`${trip} ${service}`, 'booked')
+    if (service === 'hotel' && trip === 'oslo') throw new Error('the room is booked, but the confirmation has failed')
   })
+  await client.respond(cancel, ({ body: trip }) => void bookings.set(`${trip} ${service}`, 'cancelled'))
+}
+
+// Only a booking gives up. A cancellation is retried until it succeeds.
+for (const queue of [stuck, cancelling, ended]) await client.queue(queue).declare()
+await client.queue(booking).declare({ maxAttempts: 3, retry: { initialMs: 50 }, deadLetter: stuck.name })
+
+function moveOn(message: Message<Saga>, queue: typeof booking, booked: number): Promise<unknown> {
+  return client.transaction((tx) => {
+    tx.ack(message)
+    tx.send(queue, { trip: message.body.trip, booked })
+  })
+}
+
+await client.queue(booking).consume(async (message) => {
+  const { trip, booked } = message.body
+  const { book } = steps[booked]!
+  try {
+    await client.request(book, trip)
+  } catch (error) {
+    // Any error but a refusal leaves the outcome open, so the step is retried.
+    if (!book.isError(error, 'SoldOut')) throw error
+    console.log(trip, 'has no', error.cause.data.service)
+    return await moveOn(message, booked === 0 ? ended : cancelling, booked)
+  }
+  return await moveOn(message, booked + 1 === steps.length ? ended : booking, booked + 1)
 })
 
-for (const trip of ['lisbon', 'venice']) {
-  await running.send({ trip, booked: 0, isUndoing: false })
-  const [end] = await ended.receive({ waitMs: 30_000 })
-  console.log(trip, end!.body.isUndoing ? 'is cancelled' : 'is booked')
+// Any attempt of the step that has given up may have booked, so that step is cancelled too.
+await client.queue(stuck).consume((message) => moveOn(message, cancelling, message.body.booked + 1))
+
+await client.queue(cancelling).consume(async (message) => {
+  const left = message.body.booked - 1
+  await client.request(steps[left]!.cancel, message.body.trip)
+  await moveOn(message, left === 0 ? ended : cancelling, left)
+})
+
+for (const trip of ['lisbon', 'venice', 'oslo']) {
+  await client.queue(booking).send({ trip, booked: 0 })
+  const [end] = await client.queue(ended).receive({ waitMs: 30_000 })
+  console.log(trip, end!.body.booked === 0 ? 'is cancelled' : 'is booked')
   await end!.ack()
 }
-assert.deepEqual([...bookings], ['lisbon flight', 'lisbon hotel', 'lisbon car'])
+assert.deepEqual(Object.fromEntries(bookings), {
+  'lisbon flight': 'booked',
+  'lisbon hotel': 'booked',
+  'lisbon car': 'booked',
+  'venice flight': 'cancelled',
+  'venice hotel': 'cancelled',
+  'oslo flight': 'cancelled',
+  'oslo hotel': 'cancelled',
+})
 
 await client.close()
 await node.stop()
