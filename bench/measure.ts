@@ -22,6 +22,7 @@ import { offloadRows } from './offload/workload.ts'
 import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
 import { partitionsWorkload } from './partitions/workload.ts'
 import { measureInRounds } from './protocols/rounds.ts'
+import { pythonCallsWorkload } from './python-calls/workload.ts'
 import { redisWorkload } from './redis/workload.ts'
 import { servicesRows } from './services/workload.ts'
 import { sqsWorkload } from './sqs/workload.ts'
@@ -51,6 +52,7 @@ const protocolWorkloads = {
   jobs: jobsWorkload,
   frameworks: frameworksWorkload,
   'large-scripts': largeScriptsWorkload,
+  'python-calls': pythonCallsWorkload,
 }
 
 function rowsOf(

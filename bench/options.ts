@@ -36,6 +36,7 @@ const aliases = {
   start: 'W30',
   services: 'W31',
   features: 'W32',
+  'python-calls': 'W33',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -66,6 +67,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'start',
   'services',
   'features',
+  'python-calls',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -96,6 +98,7 @@ const protocolPeers = {
   'large-scripts': ['redis', 'redis-everysec'],
   services: ['nats'],
   features: ['nats', 'rabbitmq', 'redis', 'kafka', 'elasticmq'],
+  'python-calls': ['nats', 'rabbitmq'],
 } as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
@@ -177,7 +180,7 @@ export interface BenchOptions {
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
   readonly directory: string
-  /** The number of nodes of each broker. Only `features` runs on one. */
+  /** The number of nodes of each broker. Only `features` and `python-calls` run on one. */
   readonly nodes: number
   /** First of ten ports: three for each node of meshmq. Each peer that runs at the same time has ten more. */
   readonly port: number
@@ -266,11 +269,11 @@ Workloads in rounds (${protocolNames.join(', ')}):
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks, large-scripts: of a round; cold-publish, partitions, cells, offload; compaction: keys
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); kafka, sqs, jobs, frameworks, large-scripts, python-calls: of a round; cold-publish, partitions, cells, offload; compaction: keys
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 long-backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs; features: the largest input
-  --nodes=3         features: or 1, for meshmq and its peers
+  --nodes=3         features, python-calls: or 1, for meshmq and its peers
   --load=25,50,75   under-load, soak: percent of the peak throughput
   --rate=50000      under-load, soak: messages a second, in place of --load; mixed-sizes (default: 1000)
   --minutes=60      under-load (each row), soak, retries: duration
@@ -360,8 +363,9 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   if (compares && features.some((name) => name !== 'plain'))
     throw new Error('--with is for the SDK of meshmq: leave out --peers, --amqp and --redis')
   const isFeatures = workloads.every((name) => name === 'features')
-  if (values.nodes !== '3' && !(values.nodes === '1' && isFeatures))
-    throw new Error('--nodes must be 3, or 1 if the only workload is features')
+  const runsOnOne = workloads.every((name) => name === 'features' || name === 'python-calls')
+  if (values.nodes !== '3' && !(values.nodes === '1' && runsOnOne))
+    throw new Error('--nodes must be 3, or 1 for the workloads features and python-calls')
   return {
     workloads,
     nodes: Number(values.nodes),

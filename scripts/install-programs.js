@@ -36,6 +36,18 @@ const installers = {
     // Go's cache makes this fast if nothing has changed. The module's go.sum fixes the versions.
     run('go build -C test/frameworks/job-programs/asynq -o "$PWD/node_modules/.cache/asynq-jobs"', root)
   },
+  'python-clients': () => pip('python-clients', 'pika==1.5.2 nats-py==2.17.0'),
+  // For the programs of the guide's page on other languages.
+  languages() {
+    apt('curl jq')
+    installers['python-clients']()
+    run('go mod download -C test/programs/go', root)
+    jars(
+      'spring-amqp-4.2.0',
+      'org.springframework.amqp:spring-rabbit:4.2.0',
+      'tools.jackson.core:jackson-databind:3.3.0',
+    )
+  },
   redis() {
     conda('redis-8.8.0', 'redis-server=8.8.0')
     conda('redis-6.2.6', 'redis-server=6.2.6')
@@ -90,11 +102,15 @@ function nodeBinary(name, npmPackage, version) {
 
 /** The second dependency lets the program log why it does not start. Its version is that of Kafka's slf4j-api. */
 function kafkaJars(name, module, release) {
+  jars(name, `org.apache.kafka:${module}:${release}`, 'org.slf4j:slf4j-simple:1.7.36')
+}
+
+/** Copies the artifacts, each given as GROUP:ID:VERSION, and their dependencies to the folder `libs`. */
+function jars(name, ...coordinates) {
   const artifact = (group, id, version) =>
     `<groupId>${group}</groupId><artifactId>${id}</artifactId><version>${version}</version>`
   const project = `<project><modelVersion>4.0.0</modelVersion>${artifact('meshmq', 'differential', '1')}<dependencies>
-    <dependency>${artifact('org.apache.kafka', module, release)}</dependency>
-    <dependency>${artifact('org.slf4j', 'slf4j-simple', '1.7.36')}</dependency>
+    ${coordinates.map((each) => `<dependency>${artifact(...each.split(':'))}</dependency>`).join('\n    ')}
   </dependencies></project>`
   const copy = 'mvn --quiet --batch-mode dependency:copy-dependencies -DoutputDirectory=libs'
   install(name, `echo '${project}' > pom.xml && ${copy}`)

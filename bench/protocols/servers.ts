@@ -4,7 +4,7 @@ import { MeshmqBroker } from '../brokers/meshmq.ts'
 import { findPeer, optionsApart } from '../brokers/programs.ts'
 import { type BenchOptions, buildOf, type ContenderName, type PeerName, type ProtocolName } from '../options.ts'
 
-/** The workload whose ports meshmq opens. `jobs` uses the main port. */
+/** The workload whose ports meshmq opens. `jobs` uses the main port, and `python-calls` that of AMQP, which is always open. */
 export type ServerKind = Exclude<ProtocolName, 'services' | 'features'>
 
 export interface Server {
@@ -12,6 +12,8 @@ export interface Server {
   readonly addresses: readonly string[]
   /** Where the first of these nodes listens for AMQP. Absent for other brokers. */
   readonly amqpUrl?: string
+  /** The URL of the first node of NATS, RabbitMQ or Redis. */
+  readonly peerUrl?: string
   readonly pids: readonly number[]
   /** The time from the start of the processes until they were ready. */
   readonly startMs: number
@@ -38,6 +40,7 @@ export async function startPeer(name: ContenderName, options: BenchOptions): Pro
   return {
     // The replicas of Redis accept no writes.
     addresses: [new URL(broker.urls[0]!).host],
+    peerUrl: broker.urls[0]!,
     pids: broker.pids,
     startMs: performance.now() - startedMs,
     stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),
@@ -61,12 +64,13 @@ export async function startServers(
 
 async function startMeshmq(workload: ServerKind, options: BenchOptions): Promise<Server> {
   const protocol = workload === 'frameworks' || workload === 'large-scripts' ? 'redis' : workload
+  const needsNoPort = protocol === 'jobs' || protocol === 'python-calls'
   const startedMs = performance.now()
-  const broker = await MeshmqBroker.start(protocol === 'jobs' ? options : { ...options, protocol }, options.nodes)
+  const broker = await MeshmqBroker.start(needsNoPort ? options : { ...options, protocol }, options.nodes)
   const startMs = performance.now() - startedMs
   const { cluster, client } = broker
   const first = cluster.urls.indexOf(await cluster.clientUrl())
-  const addresses = protocol === 'jobs' ? cluster.urls.map((url) => new URL(url).host) : cluster.protocolServers
+  const addresses = needsNoPort ? cluster.urls.map((url) => new URL(url).host) : cluster.protocolServers
   return {
     addresses: [...addresses.slice(first), ...addresses.slice(0, first)],
     amqpUrl: cluster.amqpUrls[first]!,
