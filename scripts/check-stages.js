@@ -137,7 +137,7 @@ function furtherStages(seed) {
     ...[
       { name: 'packaging', command: 'node scripts/check-packaging.js' },
       installing('debian', tests('browser')),
-      installing('debian bucket kubernetes', tests('programs')),
+      installing('debian bucket kubernetes languages', tests('programs')),
       installing('postgres', tests('postgres')),
       ...['rabbitmq', 'kafka', 'moto'].map((server) => installing(server, tests(server, ALL_RUNS))),
       installing('redis celery job-frameworks', tests('redis', ALL_RUNS)),

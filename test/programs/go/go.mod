@@ -1,0 +1,5 @@
+module meshmq.test/caller
+
+go 1.27
+
+require github.com/rabbitmq/amqp091-go v1.17.0
