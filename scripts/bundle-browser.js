@@ -23,7 +23,7 @@ const withoutDecoder = {
   },
 }
 
-const forBrowsers = {
+export const forBrowsers = {
   platform: 'browser',
   target: 'es2022',
   alias: { msgpackr: 'msgpackr/pack' },

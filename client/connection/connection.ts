@@ -100,7 +100,7 @@ export interface ConnectionCallbacks {
   gaveUp(error: MeshError): void
 }
 
-type State = 'idle' | 'waiting' | 'opening' | 'attached' | 'closed'
+type State = 'idle' | 'waiting' | 'opening' | 'attached' | 'suspended' | 'closed'
 
 export class Connection {
   readonly #settings: Settings
@@ -133,6 +133,7 @@ export class Connection {
   readonly #refusals: LoginRefusals
   readonly #tokens: TokenSource
   #resuming = false
+  #wasAttachedAtSuspension = false
 
   constructor(
     settings: Settings,
@@ -210,6 +211,36 @@ export class Connection {
     if (this.#state !== 'waiting' || !this.#clock.isVirtual) return
     this.#cancelTimer()
     this.#open()
+  }
+
+  /** Called when the network is back. Neither the backoff nor a socket that was opened without it is worth waiting for. */
+  dialNow(): void {
+    if (this.#state !== 'waiting' && this.#dialer === undefined) return
+    this.#drop('close')
+    this.#attempts = 0
+    this.#open()
+  }
+
+  /** Closes the sockets, and opens none until `resume`. The application hears of it only then, if its page returns. */
+  suspend(): void {
+    const wasAttached = this.attached
+    this.close()
+    this.#state = 'suspended'
+    if (wasAttached) this.#callbacks.detached()
+    this.#wasAttachedAtSuspension = wasAttached
+  }
+
+  /** `isSessionEnded` is true if the client has ended its session before `suspend`. */
+  resume(isSessionEnded: boolean): void {
+    if (this.#state !== 'suspended') return
+    const server = shownServer(this.#settings.servers[this.#server]!)
+    const error = new MeshError('Connection', 'the page was left')
+    this.#serverErrors.add(this.#server, error)
+    if (this.#wasAttachedAtSuspension) this.#feed.emit({ type: 'disconnected', server, error })
+    if (this.#settings.reconnect === false && this.#everAttached) return this.#giveUp(error)
+    this.#attempts = 0
+    if (isSessionEnded) this.#startNewSession()
+    else this.#open()
   }
 
   close(): void {
@@ -367,9 +398,7 @@ export class Connection {
     if (error.code === 'Unauthorized') this.#tokens.refused()
     if (this.#state === 'opening' && this.#resuming && error.code === 'SessionLost') {
       this.#drop('close')
-      this.#callbacks.sessionLost()
-      this.#feed.emit({ type: 'sessionLost' })
-      this.#open()
+      this.#startNewSession()
     } else if (FATAL.includes(error.code) && !this.#everAttached) {
       this.#drop('close')
       this.#giveUp(error)
@@ -378,6 +407,12 @@ export class Connection {
       this.#lost(error, 'close')
       if (error.code === 'Unauthorized' && this.#refusals.add(this.#clock.now())) this.#callbacks.loginRevoked(error)
     }
+  }
+
+  #startNewSession(): void {
+    this.#callbacks.sessionLost()
+    this.#feed.emit({ type: 'sessionLost' })
+    this.#open()
   }
 
   /** The first server of the handover is chosen at random, so that not all clients move to the same one. */

@@ -1,7 +1,7 @@
 /**
- * A clock whose timers stay on time in hidden browser tabs, as long as a node sends frames. Browsers fire the timers of
- * a hidden tab only once a minute, but they still read its sockets. So each frame fires the overdue timers, and the
- * client keeps renewing its leases and sending heartbeats.
+ * A clock whose timers stay on time in hidden browser tabs, as long as a node sends frames. Browsers may hold back the
+ * timers of a hidden tab, but they still read its sockets. So each frame fires the overdue timers, and the client keeps
+ * renewing its leases and sending heartbeats.
  */
 import type { Clock } from '../base/clock.ts'
 import type { OpenSocket } from './socket.ts'
@@ -21,6 +21,7 @@ export class HiddenTabClock implements Clock {
   readonly advance: Clock['advance']
   readonly isVirtual: Clock['isVirtual']
   readonly #clock: Clock
+  readonly #afterEvents: (callback: () => void) => void
   readonly #timers = new Set<Timer>()
   /** No timer is due before this time. Until then, an incoming frame need not scan for overdue timers. */
   #earliestMs = Number.POSITIVE_INFINITY
@@ -28,6 +29,7 @@ export class HiddenTabClock implements Clock {
 
   constructor(clock: Clock) {
     this.#clock = clock
+    this.#afterEvents = clock.afterEvents ?? ((callback) => clock.defer(callback))
     this.advance = clock.advance?.bind(clock)
     this.isVirtual = clock.isVirtual
   }
@@ -86,7 +88,7 @@ export class HiddenTabClock implements Clock {
   #wake(): void {
     if (this.#isWaking || this.#clock.now() < this.#earliestMs + LATE_MS) return
     this.#isWaking = true
-    this.#clock.defer(() => {
+    this.#afterEvents(() => {
       this.#isWaking = false
       const first = this.#first()
       this.#earliestMs = first?.atMs ?? Number.POSITIVE_INFINITY

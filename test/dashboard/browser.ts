@@ -5,7 +5,7 @@
 import { accessSync, constants } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
-import { type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { expect, onTestFinished } from 'vitest'
 import { perFile } from '../support/per-file.ts'
 
@@ -16,14 +16,27 @@ const quiet = [
 /** Longer than a page needs on a busy machine, milliseconds. */
 const TIMEOUT_MS = 15_000
 
-/** The headless shell renders pages as Chromium does, but builds no browser window for each of them. */
+/** Playwright passes these by default. A user's browser has the cache and the throttling. */
+const unrealistic = [
+  ...['--disable-back-forward-cache', '--disable-background-timer-throttling'],
+  ...['--disable-backgrounding-occluded-windows', '--disable-renderer-backgrounding'],
+]
+
+export function launch(program: string, args: readonly string[] = []): Promise<Browser> {
+  return chromium.launch({
+    executablePath: programOnPath(program),
+    env: { ...process.env, DBUS_SYSTEM_BUS_ADDRESS: 'disabled:', DBUS_SESSION_BUS_ADDRESS: 'disabled:' },
+    ignoreDefaultArgs: unrealistic,
+    args: [...quiet, ...args, ...(process.getuid?.() === 0 ? ['--no-sandbox'] : [])],
+  })
+}
+
+/**
+ * The headless shell renders pages as Chromium does, but builds no browser window for each of them. It has no
+ * back-forward cache, so tests of a page's life cycle launch `chromium` itself.
+ */
 export const browser = perFile(
-  () =>
-    chromium.launch({
-      executablePath: programOnPath('chromium-headless-shell'),
-      env: { ...process.env, DBUS_SYSTEM_BUS_ADDRESS: 'disabled:', DBUS_SESSION_BUS_ADDRESS: 'disabled:' },
-      args: process.getuid?.() === 0 ? [...quiet, '--no-sandbox'] : quiet,
-    }),
+  () => launch('chromium-headless-shell'),
   async (launched) => (await launched).close(),
 )
 

@@ -9,6 +9,7 @@ import { WebSocket, WebSocketServer } from 'ws'
 import { openBrowserSocket } from '../../../client/connection/browser-socket.ts'
 import { openWebSocket } from '../../../client/connection/ws-socket.ts'
 import { type ClientSocket, connect, type OpenClientSocket } from '../../../client/index.ts'
+import { forBrowsers } from '../../../scripts/bundle-browser.js'
 import { FrameKind } from '../../../wire/frame.ts'
 import { encodeSessionFrame, type Welcome } from '../../../wire/frames/session.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -194,10 +195,9 @@ describe('the bundle for browsers', () => {
       minify: true,
       write: false,
       metafile: true,
-      platform: 'browser',
       format: 'iife',
       globalName: 'meshmq',
-      alias: { msgpackr: 'msgpackr/index-no-eval' },
+      ...forBrowsers,
     })
 
   it('contains neither ws nor anything of Node, and does not use eval', async () => {
