@@ -1,6 +1,7 @@
 /**
  * Starts the whole shop: a web server with a login, three nodes, and the services. Run `node examples/shop/start.js`, open
- * the two addresses that it prints, and kill a node while an order runs. Ctrl-C ends it. It needs the package `jose`.
+ * the two addresses that it prints, and reload a page or kill a node while an order or an answer runs. Ctrl-C ends it.
+ * It needs the package `jose`.
  */
 import { fork } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -12,9 +13,10 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { connect } from 'meshmq'
+import { startAssistant } from './assistant.js'
 import { startServices } from './services.js'
 
-const { MESHMQ_TOKEN: adminToken = randomUUID(), TOKEN_SECONDS = '60' } = process.env
+const { MESHMQ_TOKEN: adminToken = randomUUID(), TOKEN_SECONDS = '60', LEASE_SECONDS = '60' } = process.env
 const site = 'http://127.0.0.1:7320'
 const cluster = { n1: 'ws://127.0.0.1:7321', n2: 'ws://127.0.0.1:7322', n3: 'ws://127.0.0.1:7323' }
 const servers = Object.values(cluster)
@@ -30,9 +32,10 @@ function tokenFor(customer) {
 
 const read = (file) => readFile(new URL(file, import.meta.url))
 const browserBuild = new URL('dist/client/browser.js', import.meta.resolve('meshmq/package.json'))
+const scripts = ['page.js', 'client.js', 'notices.js', 'answers.js']
 const routes = {
   '/': ['text/html', () => read('index.html')],
-  '/page.js': ['text/javascript', () => read('page.js')],
+  ...Object.fromEntries(scripts.map((file) => [`/${file}`, ['text/javascript', () => read(file)]])),
   '/meshmq.js': ['text/javascript', () => read(browserBuild)],
   '/servers': ['application/json', () => JSON.stringify(servers)],
   '/keys': ['application/json', async () => JSON.stringify({ keys: [await exportJWK(publicKey)] })],
@@ -51,7 +54,7 @@ const secret = randomUUID()
 const issuers = { shop: { url: site, jwksUrl: `${site}/keys`, audience: 'web' } }
 const nodes = Object.entries(cluster).map(([id, url]) => {
   const options = { id, listen: new URL(url).host, dataDir: join(folder, id), cluster, issuers }
-  const SHOP_NODE = JSON.stringify({ ...options, secret, tokens: [adminToken] })
+  const SHOP_NODE = JSON.stringify({ ...options, secret, tokens: [adminToken], sessionLeaseMs: LEASE_SECONDS * 1000 })
   const node = fork(new URL('node.js', import.meta.url), { env: { ...process.env, SHOP_NODE } })
   console.log(`node ${id} has the pid ${node.pid}`)
   return { node, exited: once(node, 'exit') }
@@ -65,5 +68,7 @@ async function stop() {
 }
 process.once('SIGINT', stop).once('SIGTERM', stop)
 
-await startServices(await connect(servers, { token: adminToken, name: 'shop', connectTimeoutMs: 60_000 }))
+const client = await connect(servers, { token: adminToken, name: 'shop', connectTimeoutMs: 60_000 })
+await startServices(client)
+await startAssistant(client)
 console.log(`open ${site}/?customer=ann and ${site}/?customer=bob`)
