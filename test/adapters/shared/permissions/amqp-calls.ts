@@ -1,5 +1,5 @@
 /** The AMQP methods in the table of permissions. */
-import type { ConfirmChannel } from 'amqplib'
+import type { ConfirmChannel, ConsumeMessage } from 'amqplib'
 import { type Calls, exchangeAs, type Names, queue, type Run, type Setup, stream } from './scene.ts'
 
 const [exchange, source, target] = [exchangeAs('object'), exchangeAs('source'), exchangeAs('target')]
@@ -26,6 +26,22 @@ const consume = onChannel(async (channel, { object }) => {
   await channel.prefetch(1)
   await channel.consume(object, () => {})
 })
+const serve = onChannel((channel, { topic }) => channel.consume(`amq.request.${topic}`, () => {}))
+const responder: Setup = ({ sdk }, { topic }) => sdk.respond(topic, () => 1)
+/** A reply queue would need permissions of its own, so the reply goes to a request that an operator has made. */
+const call: Run = async (clients, names, root) => {
+  const operator = await root.connection.createChannel()
+  const request = Promise.withResolvers<ConsumeMessage | null>()
+  await operator.consume('amq.request.relay', request.resolve, { noAck: true })
+  const replying = root.sdk.request('relay', 1)
+  const { replyTo } = (await request.promise)!.properties
+  const send = onChannel(async (channel) => {
+    channel.sendToQueue(`amq.request.${names.topic}`, Buffer.from('x'), { replyTo })
+    await replying.catch(() => {})
+  })
+  await send(clients, names, root).finally(() => operator.close())
+  await replying
+}
 const declare = onChannel((channel, { object }) => channel.assertQueue(object))
 const declareStream = onChannel((channel, { object }) => channel.assertQueue(object, STREAM))
 const declareExchange = onChannel((channel, { object }) => channel.assertExchange(object, 'fanout'))
@@ -42,6 +58,8 @@ export const amqpCalls: Calls = {
   'basic.publish to a queue': [[queue], publish(() => '', 'object')],
   'basic.publish to a stream': [[stream], publish(() => '', 'object')],
   'basic.publish to amq.topic': [[], publish(() => 'amq.topic', 'topic')],
+  'basic.publish to a request queue': [[responder], call],
+  'basic.consume from a request queue': [[], serve],
   'basic.consume': [[queue], consume],
   'basic.consume from a stream': [[stream], consume],
   'basic.get': [[queue], onChannel((channel, { object }) => channel.get(object))],
