@@ -82,8 +82,10 @@ it('a page gives up its session in the back-forward cache, and goes on when it r
   const seen = async () => (await run('first', 'return seen')) as string[]
   await eventually(async () => (await seen()).includes('missed'))
   await service.publish('notices', 'later')
-  await eventually(async () => (await seen()).length === 5)
-  expect((await seen()).sort()).toEqual(['SessionLost', 'later', 'meanwhile', 'missed', 'shown'])
+  await eventually(async () => {
+    expect((await seen()).sort()).toEqual(['SessionLost', 'later', 'meanwhile', 'missed', 'shown'])
+    return true
+  })
   await hasOnly('first')
 })
 
@@ -91,6 +93,7 @@ it.each(['a link', 'a reload', 'closing'])("a page's last publishes are stored a
   const { service, run, answers, openTab, hasOnly } = await start()
   await service.queue('last').declare()
   const close = await openTab('first')
+  expect(await run('first', 'return document.visibilityState')).toBe('visible')
   await run(
     'first',
     `addEventListener('pagehide', () => client.queue('last').send('pagehide'))
@@ -103,8 +106,11 @@ it.each(['a link', 'a reload', 'closing'])("a page's last publishes are stored a
     await answers('second')
   }
   await hasOnly(...(how === 'closing' ? [] : ['second']))
-  const bodies = (await service.queue('last').peek()).map(({ body }) => body)
-  expect(bodies.sort()).toEqual(['pagehide', 'visibilitychange'])
+  await eventually(async () => {
+    const bodies = (await service.queue('last').peek({ max: 10 })).map(({ body }) => body)
+    expect(bodies.sort()).toEqual(['pagehide', 'visibilitychange'])
+    return true
+  })
 })
 
 it("a hidden tab runs the client's chained timers while the page's own wait for a minute", async () => {

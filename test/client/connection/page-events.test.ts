@@ -57,6 +57,20 @@ it('a page that is left dials no more, and starts a new session when it returns'
   expect(await events).toEqual(['disconnected', 'sessionLost', 'connected', 'closed'])
 })
 
+it('a subscription gets messages again after its page has returned', async () => {
+  const { client, node, clock } = await connected()
+  const bodies: unknown[] = []
+  void client.subscribe('orders.*', ({ body }) => void bodies.push(body))
+  await clock.settle()
+  fire('hidden', 'pagehide')
+  expect(node.commands.slice(-2)).toEqual(['cancel', 'closeSession'])
+  fire('visible', 'pageshow')
+  await clock.settle()
+  node.socket.deliver(node.lastId, 1, ['later'])
+  await clock.settle()
+  expect(bodies).toEqual(['later'])
+})
+
 it('the quotas on rates hold nothing back when the page is left', async () => {
   const { client, node, clock } = await connected({}, (node) => {
     node.welcomeFields = { rates: { messagesPerSecond: 1 } }
