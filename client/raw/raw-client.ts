@@ -111,6 +111,11 @@ export class RawClient {
     return RawResponder.open(this.#session.responders, pattern, options, handler)
   }
 
+  /** The time until a request's deadline, by the clock that has set the deadline. */
+  msUntil(deadline: Date): number {
+    return Math.floor(deadline.getTime() - this.#context.clock.wallMs())
+  }
+
   /** Answers the request with this token, whichever client has got it. An answer that comes too late is dropped. */
   answer(item: ReplyItem): void {
     this.#session.responders.incoming.answer(item)

@@ -4,13 +4,17 @@
  */
 import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { Clock } from '../shared/adapter.ts'
-import type { FrameStream } from './frame-stream.ts'
 
 export const NODE_REQUEST_BYTES_MAX = 256 * 1024 * 1024
 /** Reading pauses while more bytes of a connection's chunks than this wait for their callers, until half are left. */
 const CHUNK_BYTES_MAX = 16 * 1024 * 1024
 /** A pause delays all other requests of the connection. If there are any, a stream fails after this many milliseconds. */
 const PAUSE_MS_MAX = 5_000
+
+interface Pausable {
+  pause(reason: string): void
+  resume(reason: string): void
+}
 
 export interface ChunkHolder {
   /** Fails the stream, and drops its waiting chunks. */
@@ -22,14 +26,14 @@ export class RequestMemory {
   openRequests = 0
   readonly #budget: MemoryBudget
   readonly #clock: Clock
-  readonly #socket: Pick<FrameStream, 'pause' | 'resume'>
+  readonly #socket: Pausable
   readonly #chunkBytesOf = new Map<ChunkHolder, number>()
   #bytes = 0
   #chunkBytes = 0
   /** Set while reading is paused. */
   #cancelTimer: (() => void) | undefined
 
-  constructor(budget: MemoryBudget, clock: Clock, socket: Pick<FrameStream, 'pause' | 'resume'>) {
+  constructor(budget: MemoryBudget, clock: Clock, socket: Pausable) {
     this.#budget = budget
     this.#clock = clock
     this.#socket = socket

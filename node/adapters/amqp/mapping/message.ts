@@ -16,7 +16,8 @@ import { withDeadLetterRecords } from './x-death.ts'
 
 export interface Delivered {
   readonly id?: string
-  readonly row: Pick<IncomingDelivery, 'message' | 'topic' | 'wallMs' | 'priority' | 'deaths'>
+  /** A request or a reply has no `wallMs`, since it was never stored. */
+  readonly row: Pick<IncomingDelivery, 'message' | 'topic' | 'priority' | 'deaths'> & { readonly wallMs?: number }
 }
 
 /** The name of the opaque property that holds the AMQP properties (wire/message/raw-message.ts). */
@@ -82,7 +83,7 @@ function converted(host: Namespace, { id, row }: Delivered): Content {
     correlationId: short(given.correlationId),
     replyTo: typeof given.replyTo === 'string' ? short(host.localName(given.replyTo)) : undefined,
     messageId: id,
-    timestamp: Math.floor(row.wallMs / 1000),
+    timestamp: row.wallMs === undefined ? undefined : Math.floor(row.wallMs / 1000),
   }
   return { properties: writeProperties(properties), body }
 }

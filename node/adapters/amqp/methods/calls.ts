@@ -78,7 +78,7 @@ export class Calls {
   #resultOf(message: Uint8Array, correlationId: string | undefined): Content {
     const { host } = this.#context
     try {
-      const { properties, body } = contentOf(host, { row: { message, topic: '', wallMs: Date.now() } })
+      const { properties, body } = contentOf(host, { row: { message, topic: '' } })
       return { properties: editProperties(properties, { correlationId, type: 'result' }), body }
     } catch (cause) {
       throw new MeshError('Protocol', 'the AMQP properties of the reply are malformed', { outcome: 'applied', cause })

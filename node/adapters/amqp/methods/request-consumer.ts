@@ -165,14 +165,14 @@ export class RequestConsumer {
   /** Returns undefined for malformed properties, which a client of the SDK's protocol can send. */
   #contentOf({ id: token, topic, deadline, caller }: RawRequest, message: Uint8Array): Content | undefined {
     const { host } = this.#context
-    const [id, wallMs, isStream] = [randomUUID(), Date.now(), deadline === undefined]
+    const [id, isStream] = [randomUUID(), deadline === undefined]
     try {
-      const { properties, body } = contentOf(host, { id, row: { message, topic, wallMs } })
+      const { properties, body } = contentOf(host, { id, row: { message, topic } })
       const addressed = editProperties(properties, {
         replyTo: replyAddressOf({ token, node: isStream ? this.#options.streams.node : undefined }),
         // Some frameworks reply only with a correlation id. The token would show a node's name to the caller.
         correlationId: readProperties(properties).correlationId ?? id,
-        expiration: deadline && String(Math.max(1, Math.floor(deadline.getTime() - wallMs))),
+        expiration: deadline && String(Math.max(1, this.#raw.msUntil(deadline))),
       })
       const headers = { [CALLER_HEADER]: caller && tableOf({ ...caller }), 'x-stream': isStream || undefined }
       return { properties: editHeaders(addressed, headers), body }
