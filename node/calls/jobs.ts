@@ -46,11 +46,12 @@ async function follow({ call, names: [name = '', id = ''], stopping, withClient 
     let ended: JobStatus | undefined
     if (waitMs !== 0 && call.wantsLines) ended = await sendChanges(call, queue, id, until)
     else if (waitMs) ended = await untilEnded(queue, id, until, () => {})
+    if (ended === undefined && stopping.aborted && call.wantsLines)
+      throw new MeshError('Draining', 'the node is about to stop')
     const status = ended ?? (await queue.status(id, { signal: call.signal }))
     call.check()
-    if (!call.wantsLines) return call.sendJson(200, status)
-    if (ended === undefined && stopping.aborted) throw new MeshError('Draining', 'the node is about to stop')
-    call.endLines(status)
+    if (call.wantsLines) call.endLines(status)
+    else call.sendJson(200, status)
   })
 }
 
@@ -61,7 +62,7 @@ async function sendChanges(call: Call, queue: Queue, id: string, until: AbortSig
   const repeat = () => {
     cancelRepeat = call.clock.setTimer(REPEAT_MS, repeat)
     // A watch would wait through an outage of any length, and the caller has not even got its headers.
-    if (line === undefined) call.end(new MeshError('Timeout', `the job was not found within ${REPEAT_MS} ms`))
+    if (line === undefined) call.end(new MeshError('Timeout', `the cluster gave no status within ${REPEAT_MS} ms`))
     // A failure has ended the call, and so ends the watch too.
     else if (!response.writableNeedDrain) call.sendLine(line).catch(() => {})
   }

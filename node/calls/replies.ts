@@ -20,7 +20,8 @@ export function responseOf(reply: Uint8Array): { readonly body: Uint8Array; read
 export function lineOf(chunk: Uint8Array): string {
   const { body, bodyType, properties } = convertMessage(chunk)
   const contentType = typeOf(properties)
-  const json = bodyType === 'application/json' ? utf8.decode(body) : jsonIn(body, bodyType ?? contentType ?? '')
+  const json =
+    bodyType === 'application/json' ? new TextDecoder().decode(body) : jsonIn(body, bodyType ?? contentType ?? '')
   const { headers } = properties
   if (json === undefined) return jsonOf({ body, encoding: 'base64', contentType, headers })
   const rest = jsonOf({ contentType, headers })

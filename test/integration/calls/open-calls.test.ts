@@ -5,7 +5,6 @@ import { type AddressInfo, connect } from 'node:net'
 import { expect, it } from 'vitest'
 import { BodyBudget } from '../../../node/admin/request-body.ts'
 import { Access, FORMER_LOGIN, type UserDirectory } from '../../../node/auth/access.ts'
-import { systemClock } from '../../../node/base/clock.ts'
 import { SendBudget } from '../../../node/base/send-budget.ts'
 import { HttpCalls } from '../../../node/calls/http-calls.ts'
 import { ManualClock } from '../../client/support/manual-clock.ts'
@@ -15,19 +14,19 @@ import { HOUR_MS, httpClient, LINES, linesOf, read, startSecured } from './suppo
 
 const LOGIN_MS = 40_000
 
-async function start(openBytesMax = 2 ** 30) {
+async function start({ openBytesMax = 2 ** 30, loginMs = LOGIN_MS } = {}) {
   const { root } = await startSecured()
   const clock = new ManualClock()
   const users = () => ({ count: 1, stored: () => ({}) }) as unknown as UserDirectory
   const access = new Access([], { users, wallNow: () => clock.now() })
-  const sendBudget = new SendBudget(systemClock)
+  const sendBudget = new SendBudget(clock)
   let acted = 0
   const actAs = <T>(_: unknown, use: (client: typeof root) => Promise<T>) => {
     acted++
     return use(root)
   }
   const calls = new HttpCalls({ access, clock, sendBudget, actAs, countRefused: () => {}, openBytesMax })
-  const deadlineMs = clock.now() + LOGIN_MS
+  const deadlineMs = clock.now() + loginMs
   const server = createServer((request, response) => {
     const user = { kind: 'user', name: request.headers.from ?? 'ann', proof: FORMER_LOGIN, deadlineMs } as const
     void calls.serve({ url: new URL(request.url!, 'http://n1'), request, response, user, bodies: new BodyBudget() })
@@ -60,7 +59,7 @@ it('repeats the status of a quiet watch, and ends watches, waits and requests wh
 })
 
 it('gives one caller at most half of the memory for open calls, and frees it when they end', async () => {
-  const { root, http } = await start(1_000_000)
+  const { root, http } = await start({ openBytesMax: 1_000_000 })
   const released = Promise.withResolvers<number>()
   let begun = 0
   await root.respond('slow', () => {
@@ -78,18 +77,26 @@ it('gives one caller at most half of the memory for open calls, and frees it whe
   await eventually(async () => (await post('ann')).ok)
 })
 
-it('holds a stream back while its caller does not read, and counts it toward the send budget', async () => {
-  const { root, sendBudget, port } = await start()
+it('holds a stream back while its caller does not read, and ends it when the send budget is full', async () => {
+  const { root, clock, sendBudget, port } = await start({ loginMs: 1_000 * HOUR_MS })
   const ended = Promise.withResolvers<void>()
   await root.respond('endless', async function* () {
     using _ = { [Symbol.dispose]: ended.resolve }
     for (let i = 0; i < 10_000; i++) yield 'x'.repeat(100_000)
   })
-  const socket = connect(port, '127.0.0.1').pause()
+  const socket = connect(port, '127.0.0.1')
+    .pause()
+    .on('error', () => {})
   socket.write(`POST /request/endless HTTP/1.1\r\nHost: n1\r\nAccept: ${LINES.accept}\r\nContent-Length: 0\r\n\r\n`)
   await eventually(() => sendBudget.bytes > 0)
   expect(sendBudget.bytes).toBeLessThan(2_000_000)
-  socket.destroy()
+  Object.assign(sendBudget, { bytesMax: 1_000_000 })
+  await eventually(async () => {
+    void sendBudget.untilRoom()
+    await clock.advance(500)
+    return sendBudget.dropped === 1
+  })
   await ended.promise
-  await eventually(() => sendBudget.bytes === 0)
+  expect(sendBudget.bytes).toBe(0)
+  socket.destroy()
 })
