@@ -12,7 +12,7 @@ export function responseOf(reply: Uint8Array): { readonly body: Uint8Array; read
   const declared = /^[ -~]+$/.exec(typeOf(properties) ?? '')?.[0]
   const type = bodyType === undefined ? (declared ?? 'application/octet-stream') : `${bodyType}; charset=utf-8`
   const headers: OutgoingHttpHeaders = { 'Content-Type': type }
-  for (const [name, value] of Object.entries(properties.headers ?? {}))
+  for (const [name, value] of Object.entries(headersOf(properties) ?? {}))
     headers[`Meshmq-Header-${name.replace(/[^\w!#$&'*+.^`|~-]/gu, percentEncoded)}`] = headerValueOf(value)
   return { body, headers }
 }
@@ -22,7 +22,7 @@ export function lineOf(chunk: Uint8Array): string {
   const contentType = typeOf(properties)
   const json =
     bodyType === 'application/json' ? new TextDecoder().decode(body) : jsonIn(body, bodyType ?? contentType ?? '')
-  const { headers } = properties
+  const headers = headersOf(properties)
   if (json === undefined) return jsonOf({ body, encoding: 'base64', contentType, headers })
   const rest = jsonOf({ contentType, headers })
   return `{"body":${json}${rest === '{}' ? '}' : `,${rest.slice(1)}`}`
@@ -42,7 +42,11 @@ function jsonIn(bytes: Uint8Array, type: string): string | undefined {
   }
 }
 
-/** A responder in another language may have set any value. */
+/** A responder in another language may have set any value for this property, and for the next one. */
+function headersOf({ headers }: { readonly headers?: unknown }): object | undefined {
+  return headers instanceof Object && Object.getPrototypeOf(headers) === Object.prototype ? headers : undefined
+}
+
 function typeOf({ contentType }: { readonly contentType?: unknown }): string | undefined {
   return typeof contentType === 'string' ? contentType : undefined
 }

@@ -166,9 +166,11 @@ it('cancels all requests of a connection that closes, also pipelined ones', asyn
   expect(signals.map(({ reason }) => reason.code)).toEqual(['Aborted', 'Aborted', 'Aborted'])
 })
 
-it('counts the calls of a service', async () => {
+it('shows the calls among the services and in the metrics', async () => {
   await client.respond('counted', ({ body }) => (body === 1 ? 1 : Promise.reject(new Error('no'))))
   for (const body of ['1', '1', '2']) await http.post('/request/counted', body)
+  const { services } = await client.admin.services()
+  expect(services.find(({ pattern }) => pattern === 'counted')).toMatchObject({ answered: 2, failed: 1 })
   const metrics = await (await http.get('/metrics')).text()
   const counts = [...metrics.matchAll(/^meshmq_requests_total\{.*"counted".*outcome="(\w+)".* ([1-9]\d*)$/gm)]
   expect(Object.fromEntries(counts.map(([, outcome, count]) => [outcome, count]))).toEqual({
