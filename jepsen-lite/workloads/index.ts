@@ -2,6 +2,7 @@
 
 import type { Workload } from '../workload.ts'
 import { adapters } from './adapters.ts'
+import { amqpRequests } from './amqp/requests.ts'
 import { amqp } from './amqp/workload.ts'
 import { consumers } from './consumers.ts'
 import { deadLetters } from './dead-letters.ts'
@@ -40,6 +41,7 @@ export const workloads: readonly Workload[] = [
   store,
   link,
   amqp,
+  amqpRequests,
   kafka,
   sqs,
   redis,

@@ -58,22 +58,41 @@ export const requestReply: Workload = {
 
   generator,
 
-  async open(context) {
-    const client = await connectClient(context)
-    try {
-      const responder = new Responders(client, context)
-      await responder.listen(COMMON)
-      await responder.listen(topicOf(context.slot))
-      const calls = new Calls(client, context)
-      await calls.respond()
-      return new RequestReplyClient(client, responder, calls, context)
-    } catch (error) {
-      await client.close()
-      throw error
-    }
-  },
+  open: (context) => openRequestReply(context),
 
   check: (history, { concurrency }) => checkRequestReply(history, { concurrency }),
+}
+
+/** Records a request, and resolves with its reply. Rejects if the request asks for an error. */
+export type Serve = (request: Pick<Message, 'topic' | 'body'>) => Promise<Body | null>
+
+/** A responder and a requester of another protocol. It makes the requests that have the field `via`. */
+export interface OtherProtocol {
+  /** Connects unless it is connected. Never rejects. */
+  connect(): Promise<void>
+  /** Rejects like `client.request`. */
+  request(topic: string, body: Body, options: { timeoutMs: number }): Promise<Pick<Message, 'body'>>
+  close(): Promise<void>
+}
+
+export async function openRequestReply(
+  context: ClientContext,
+  makeOther?: (topics: readonly string[], serve: Serve) => OtherProtocol,
+): Promise<WorkloadClient> {
+  const client = await connectClient(context)
+  try {
+    const responder = new Responders(client, context)
+    const topics = [COMMON, topicOf(context.slot)]
+    for (const topic of topics) await responder.listen(topic)
+    const calls = new Calls(client, context)
+    await calls.respond()
+    const other = makeOther?.(topics, (request) => responder.serve(request))
+    await other?.connect()
+    return new RequestReplyClient(client, responder, calls, context, other)
+  } catch (error) {
+    await client.close()
+    throw error
+  }
 }
 
 function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
@@ -129,7 +148,7 @@ class Responders {
 
   async listen(topic: string): Promise<void> {
     if (this.#listening.has(topic)) return
-    this.#listening.set(topic, await this.#client.respond(topic, (message) => this.#serve(message)))
+    this.#listening.set(topic, await this.#client.respond(topic, (message) => this.serve(message)))
   }
 
   async mute(topic: string): Promise<void> {
@@ -138,7 +157,7 @@ class Responders {
     await listening?.close({ timeoutMs: TIMEOUT_MS })
   }
 
-  async #serve(message: Message): Promise<Body | null> {
+  async serve(message: Pick<Message, 'topic' | 'body'>): Promise<Body | null> {
     if (message.topic.startsWith(PROBE_PREFIX)) return null
     const body = inspect(message)
     const { id = null, waitMs = 0, throws } = body.fields
@@ -156,11 +175,13 @@ class RequestReplyClient implements WorkloadClient {
   readonly #responders: Responders
   readonly #calls: Calls
   readonly #context: ClientContext
+  readonly #other: OtherProtocol | undefined
   /** How often the client lost its connection or its session. */
   #losses = 0
   #drains = 0
 
-  constructor(client: Client, responders: Responders, calls: Calls, context: ClientContext) {
+  constructor(client: Client, responders: Responders, calls: Calls, context: ClientContext, other?: OtherProtocol) {
+    this.#other = other
     this.#client = client
     this.#responders = responders
     this.#calls = calls
@@ -169,6 +190,7 @@ class RequestReplyClient implements WorkloadClient {
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
+    void this.#other?.connect()
     try {
       if (f === 'request') return await this.#requests(fields(value).requests as readonly Json[])
       if (f === 'call') return await this.#calls.invoke(fields(value))
@@ -181,8 +203,8 @@ class RequestReplyClient implements WorkloadClient {
     }
   }
 
-  close(): Promise<void> {
-    return this.#client.close()
+  async close(): Promise<void> {
+    await Promise.all([this.#client.close(), this.#other?.close()])
   }
 
   /**
@@ -237,7 +259,8 @@ class RequestReplyClient implements WorkloadClient {
     const { topic, timeoutMs } = own
     try {
       const body = padded(own, request)
-      const reply = await this.#client.request(String(topic), body, { timeoutMs: Number(timeoutMs) })
+      const requester = own.via === undefined ? this.#client : this.#other!
+      const reply = await requester.request(String(topic), body, { timeoutMs: Number(timeoutMs) })
       const replied = inspect(reply)
       const { id = null, token = null } = replied.fields
       return { ...request, as: 'replied', reply: { id, token }, ...replied.findings }

@@ -256,7 +256,7 @@ export const areas: readonly Area[] = [
       node: ['jepsen-lite'],
       '@node-rs/crc32': ['jepsen-lite/workloads/kafka/wire-client.ts'],
       commander: ['jepsen-lite/cli.ts', 'jepsen-lite/selftest/main.ts'],
-      amqplib: ['jepsen-lite/workloads/amqp/session.ts'],
+      amqplib: ['jepsen-lite/workloads/amqp/session.ts', 'jepsen-lite/workloads/amqp/rpc.ts'],
       ioredis: ['jepsen-lite/workloads/redis/connections.ts', 'jepsen-lite/workloads/redis/bullmq.ts'],
       bullmq: ['jepsen-lite/workloads/redis/bullmq.ts'],
     },

@@ -21,7 +21,7 @@ const HEARTBEAT_SECONDS = 2
 const CONNECT_MS = 5_000
 /** An operation that takes longer than this many milliseconds is recorded as indeterminate. */
 const PERFORM_MS = 10_000
-const JSON_TYPE = 'application/json'
+export const JSON_TYPE = 'application/json'
 const BINARY_TYPE = 'application/octet-stream'
 /** The queues are quorum queues, since those report the delivery count of each message. */
 const QUEUE_OPTIONS = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
@@ -32,8 +32,14 @@ async function loadAmqplib(): Promise<typeof import('amqplib')> {
 
 export async function requireAmqplib(): Promise<void> {
   await loadAmqplib().catch((cause: unknown) => {
-    throw new Error("the workload 'amqp' needs the package amqplib: run 'npm install amqplib'", { cause })
+    throw new Error("this workload needs the package amqplib: run 'npm install amqplib'", { cause })
   })
+}
+
+export async function connectTo(url: string | undefined): Promise<ChannelModel> {
+  if (url === undefined) throw new Error('no node listens for AMQP')
+  const { connect } = await loadAmqplib()
+  return await connect(`${url}?heartbeat=${HEARTBEAT_SECONDS}`, { timeout: CONNECT_MS })
 }
 
 export class AmqpSession {
@@ -142,10 +148,7 @@ export class AmqpSession {
   }
 
   async #connect(): Promise<ChannelModel> {
-    const { connect } = await loadAmqplib()
-    const url = this.#urls[this.#next++ % this.#urls.length]
-    if (url === undefined) throw new Error('no node listens for AMQP')
-    const connection = await connect(`${url}?heartbeat=${HEARTBEAT_SECONDS}`, { timeout: CONNECT_MS })
+    const connection = await connectTo(this.#urls[this.#next++ % this.#urls.length])
     this.#broken = new Promise((_, reject) => {
       connection.on('error', reject)
       connection.on('close', () => {
@@ -161,10 +164,10 @@ export class AmqpSession {
   }
 }
 
-function encode(body: unknown): Buffer {
+export function encode(body: unknown): Buffer {
   return Buffer.from(JSON.stringify(body))
 }
 
-function decode(bytes: Buffer): Json {
+export function decode(bytes: Buffer): Json {
   return JSON.parse(bytes.toString()) as Json
 }
