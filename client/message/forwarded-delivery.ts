@@ -6,10 +6,8 @@ import { MeshError } from '../../wire/errors.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
-import { ProgressSender, reportOf } from './job-report.ts'
+import { type JobRow, ProgressSender, reportOf } from './job-report.ts'
 import type { Settlement } from './settlement.ts'
-
-export type JobRow = Pick<IncomingDelivery, 'session' | 'sequence' | 'keepsResults'>
 
 export interface ForwardedHolder {
   readonly queue: string

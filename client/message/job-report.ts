@@ -3,13 +3,15 @@
  * limits the rate of progress reports.
  */
 import { MeshError } from '../../wire/errors.ts'
+import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { limits } from '../../wire/limits.ts'
 import { defined } from '../base/options.ts'
 import { encodeChecked } from './encode.ts'
-import type { JobRow } from './forwarded-delivery.ts'
 import type { Settlement } from './settlement.ts'
+
+export type JobRow = Pick<IncomingDelivery, 'session' | 'sequence' | 'keepsResults'>
 
 const nothing = new Uint8Array(0)
 
