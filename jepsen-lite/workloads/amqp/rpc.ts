@@ -17,6 +17,7 @@ const REPLY_QUEUE = 'amq.rabbitmq.reply-to'
 const PREFETCH = 4
 /** A call ends this long after its timeout, if its node has not even sent that error, in milliseconds. */
 const SILENCE_MS = 3_000
+const CONNECTING_MS = 200
 const CLOSE_MS = 1_000
 
 interface Link {
@@ -52,7 +53,7 @@ export class AmqpRpc implements OtherProtocol {
   }
 
   async request(topic: string, body: Body, { timeoutMs }: { timeoutMs: number }): Promise<{ readonly body: unknown }> {
-    const { connection, channel, calls } = await this.#connected().catch((cause: unknown) => {
+    const { connection, channel, calls } = await this.#connectedSoon().catch((cause: unknown) => {
       throw new MeshError('Connection', `not connected: ${cause}`, { outcome: 'not-applied' })
     })
     const correlationId = String(++this.#calls)
@@ -82,6 +83,13 @@ export class AmqpRpc implements OtherProtocol {
 
   async close(): Promise<void> {
     await this.#link?.then(({ connection }) => end(connection)).catch(() => {})
+  }
+
+  /** A node without a leader delays its login for seconds, and the process would make no other request meanwhile. */
+  async #connectedSoon(): Promise<Link> {
+    const link = await Promise.race([this.#connected(), sleep(CONNECTING_MS)])
+    if (link === undefined) throw new Error('still connecting')
+    return link
   }
 
   #connected(): Promise<Link> {
