@@ -190,7 +190,9 @@ export const areas: readonly Area[] = [
   {
     ...adapterArea,
     folder: 'node/adapters/amqp',
-    layers: words('codec errors.ts virtual-host.ts channel-context.ts mapping methods definitions . management'),
+    layers: words(
+      'codec errors.ts virtual-host.ts request-memory.ts channel-context.ts mapping methods definitions . management',
+    ),
     packages: { node: ['node'], zod: ['node/adapters/amqp/definitions', 'node/adapters/amqp/management/call.ts'] },
   },
   {
