@@ -95,6 +95,7 @@ function furtherStages(seed) {
   return [
     faults('faults-kill', 'queue', 'kill', MIXED),
     faults('faults-amqp', 'amqp', 'kill', MIXED),
+    faults('faults-amqp-requests', 'amqp-requests', 'kill,partition,clients', '', 120),
     faults('faults-sqs', 'sqs', 'kill,partition', '', 120),
     faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
     faults('faults-flows', 'flows', 'kill,partition,clients', MANY_CHECKPOINTS, 120),
