@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { issuerOfRule, singleClaim } from '../../wire/model/trust.ts'
 import { FORMER_LOGIN, type User } from '../auth/access.ts'
 import { isDistinct, principalFor } from '../auth/principal.ts'
-import type { Machine } from '../machine/index.ts'
+import type { NodeCore } from '../core/core.ts'
 
 /** The issuer of a login whose user has no trust rule. */
 const ISSUER = 'test'
@@ -13,7 +13,7 @@ const NEVER_MS = 8.64e15
 export type Claims = Readonly<Record<string, unknown>>
 
 /** Returns the login that a token with these claims would give, if the user trusted it. Throws MeshError Unauthorized. */
-export function loginAs({ users }: Pick<Machine, 'users'>, name: string, claims: Claims | undefined): User {
+export function loginAs({ users }: NodeCore['replica']['machine'], name: string, claims: Claims | undefined): User {
   const known = users.stored(name)
   if (known === undefined)
     throw new MeshError('Unauthorized', `there is no user '${name}': add it with admin.setUser or importDefinitions`)

@@ -9,8 +9,8 @@ import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
 import { type NodeConfig, parseNodeOptions } from '../config/config.ts'
 import { GROUP, NodeCore } from '../core/core.ts'
 import { labelledClusterId } from '../gateway/cluster-label.ts'
+import type { Gateway } from '../gateway/gateway.ts'
 import { inProcessSockets } from '../listeners/in-process-socket.ts'
-import type { FrameSocket } from '../net/frame-socket.ts'
 import { selfOf } from '../peers/handshake.ts'
 import { Mesh } from '../peers/mesh.ts'
 import { Nonces } from '../requests/nonces.ts'
@@ -77,17 +77,16 @@ export class MemoryNode {
     const hasSecret = password !== undefined || token !== undefined
     if (claims !== undefined && (!isObject(claims) || user === undefined || hasSecret))
       throw new MeshError('Validation', 'claims must be an object, and need a user without a password or token')
-    const gateway = user === undefined || hasSecret ? this.#core.gateway : this.#gatewayAs(user, claims)
-    const login = user === undefined && !hasSecret && { token: OWN_TOKEN }
-    return await connectWith(
-      inProcessSockets(gateway, this.#clock.defer),
-      { ...options, ...login, servers: URL },
-      this.#clock,
-    )
+    const { gateway } = this.#core
+    // The token comes with the socket, as from a proxy. A client that knew of it would poll for lost permissions, which
+    // keeps the clock from skipping idle time.
+    const withOwnToken: Pick<Gateway, 'adopt'> = { adopt: (socket) => gateway.adopt(socket, { token: OWN_TOKEN }) }
+    const entry = hasSecret ? gateway : user === undefined ? withOwnToken : this.#gatewayAs(user, claims)
+    return await connectWith(inProcessSockets(entry, this.#clock.defer), { ...options, servers: URL }, this.#clock)
   }
 
   /** Each connection logs in anew, since the user's placeholders may have changed. */
-  #gatewayAs(user: string, claims: Claims | undefined): { adopt(socket: FrameSocket): void } {
+  #gatewayAs(user: string, claims: Claims | undefined): Pick<Gateway, 'adopt'> {
     const { gateway, replica } = this.#core
     const logIn = () => loginAs(replica.machine, user, claims)
     // Refuse the first login at once, since a client that retries would wait for the virtual clock.
