@@ -34,10 +34,12 @@ async function startShop() {
 async function openAs(customer: string) {
   const page = await closeAfterTest(await (await browser()).newContext()).newPage()
   // A node names the token's remaining time when it accepts a login or a renewal.
-  let expiries = 0
+  let [expiries, server] = [0, '']
   page.on('websocket', (socket) =>
     socket.on('framereceived', ({ payload }) => {
-      if (payload.includes('expiresInMs')) expiries++
+      if (!payload.includes('expiresInMs')) return
+      expiries++
+      server = socket.url()
     }),
   )
   // The log of notices is in the tab's storage, so it has those that a page has shown just before it was left.
@@ -61,7 +63,19 @@ async function openAs(customer: string) {
   const click = (name: string) => page.getByRole('button', { name }).click()
   const kept = (name: string) =>
     page.evaluate((item) => sessionStorage.getItem(item)!, `${name}.${encodeWord(customer)}`)
-  return { customer, page, lines, shows, text, reads, click, kept, notices, expiries: () => expiries }
+  return {
+    customer,
+    page,
+    lines,
+    shows,
+    text,
+    reads,
+    click,
+    kept,
+    notices,
+    expiries: () => expiries,
+    server: () => server,
+  }
 }
 
 it('two customers miss nothing through reloads, a time offline, a renewed token and a killed node', {
@@ -122,15 +136,14 @@ it('two customers miss nothing through reloads, a time offline, a renewed token 
   await ann.reads('sold', /^1$/)
   await expectEachNoticeOnce()
 
-  // The node of a page is killed during an order, a streamed reply and an answer.
+  // Ann's node is killed during an order, a streamed reply and an answer.
   await admin.queue('orders').pause()
   await ann.click('Order a teapot')
   await ann.shows('order', 'waiting')
   const expiries = [ann.expiries(), bob.expiries()]
   await eventually(() => ann.expiries() > expiries[0]! && bob.expiries() > expiries[1]!)
-  const before = await connections()
-  expect(before).toHaveLength(2)
-  const { node } = before[0]!
+  expect(await connections()).toHaveLength(2)
+  const node = `n${servers.findIndex((server) => ann.server().startsWith(server)) + 1}`
   await Promise.all([bob.click('Ask'), ann.click('Compare carriers')])
   await Promise.all([bob.reads('answer', /^You/), ann.shows('quotes', 'Post: 4 €')])
   process.kill(pidOf(node), 'SIGKILL')
