@@ -3,12 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
-import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { bundleSdk } from '../../scripts/bundle-browser.js'
 import { CONTRACTS_BYTES_MAX, PAGE_BYTES_MAX, pageSizes } from '../../scripts/page-size.ts'
 import { encode } from '../../wire/values/msgpack.ts'
-import { runs } from '../support/property.ts'
+import { fc, runs } from '../support/property.ts'
 
 let dist: string
 let sizes: Awaited<ReturnType<typeof pageSizes>>
