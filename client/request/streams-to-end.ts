@@ -19,7 +19,9 @@ export function streamsToEnd(
   const { share, lined, hasMoreCallersThanSlots } = admission
   const kept = holders.filter(({ cancelledBy }) => cancelledBy === undefined)
   const candidates: { request: OpenRequest; slots: number }[] = []
-  for (const requests of Map.groupBy(kept, ({ customer }) => customer).values()) {
+  const byCustomer = new Map(kept.map(({ customer }) => [customer, [] as OpenRequest[]]))
+  for (const request of kept) byCustomer.get(request.customer)!.push(request)
+  for (const requests of byCustomer.values()) {
     const streams = requests.filter(({ stream }) => stream).sort(idlestFirst)
     for (const [ended, request] of streams.entries()) {
       const slots = requests.length - ended

@@ -19,7 +19,17 @@ import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
 import { Purger } from './purger.ts'
 import { UserCreator } from './services/logins.ts'
-import type { CreateActor, SideWorkload } from './side-workload.ts'
+
+export type CreateActor = (process: SimulatedClient, random: Random) => Actor
+
+/** The clients of a side workload. */
+export interface SideClients {
+  /** Whether all clients of the run log in. */
+  readonly hasLogins: boolean
+  /** Called for each new client process of the run. */
+  prepare(process: SimulatedClient): void
+  roles(shared: ActorContext): [name: string, count: number, create: CreateActor][]
+}
 
 export type ActorClass = new (process: SimulatedClient, shared: ActorContext, random: Random) => Actor
 
@@ -36,7 +46,7 @@ export interface WorkloadOptions {
   readonly random: Random
   readonly clockSkew: number
   readonly guest?: ActorClass | undefined
-  readonly side?: SideWorkload | undefined
+  readonly side?: SideClients | undefined
 }
 
 export class Workload {

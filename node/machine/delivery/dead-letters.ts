@@ -18,6 +18,7 @@ import {
 import { type MessageRange, partOf } from '../backlog/order-key.ts'
 import { hasIncompleteChild, hasParentOrCancelledJob } from '../flows/returns.ts'
 import { trackFailures } from '../flows/tracking.ts'
+import { countedAsDeadLetter, receiverOf } from '../routing/dead-letter-owners.ts'
 import { deadLetterRefusal } from '../routing/dead-letter-permissions.ts'
 import {
   deadLetterDestination,
@@ -32,7 +33,6 @@ import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { isPermanent, Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { mayReceiveDeadLetter } from '../state/usage/shares.ts'
-import { countedAsDeadLetter, receiverOf } from './dead-letter-owners.ts'
 import { enqueue } from './enqueue.ts'
 import { finishJobs } from './job-tracking.ts'
 import { dropsOnlyByDefault, isFailure, keepsForSdk, keepsUnrouted, ttlOfDeadLetter } from './kept-dead-letters.ts'

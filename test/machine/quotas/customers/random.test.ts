@@ -20,24 +20,24 @@ it('one customer can neither exceed the quota nor lock the other out', { timeout
 
 it.for([
   mutate('a dead letter counts for nobody', 'beyond the quota', [
-    'node/machine/delivery/dead-letter-owners.ts',
+    'node/machine/routing/dead-letter-owners.ts',
     'if (isOfCustomer) return',
     'if (false) return',
   ]),
   mutate(
     "rejected notices count toward the user's quota",
     "Bob's (value|order) is refused|messages of others are kept",
-    ['node/machine/delivery/dead-letter-owners.ts', 'receivedBy(receiver)', 'receiver'],
+    ['node/machine/routing/dead-letter-owners.ts', 'receivedBy(receiver)', 'receiver'],
   ),
   mutate('failed orders count for the creator of their queue', "Bob's notice is refused", [
-    'node/machine/delivery/dead-letter-owners.ts',
+    'node/machine/routing/dead-letter-owners.ts',
     '!isOfSameUser && !isOfCustomer',
     '!isOfSameUser',
   ]),
   mutate(
     "a customer's rejections count for the sender or the queue's creator",
     "Bob's \\w+ is refused|beyond the quota|are kept",
-    ['node/machine/delivery/dead-letter-owners.ts', '? consumer : queue.creator', '? queue.creator : queue.creator'],
+    ['node/machine/routing/dead-letter-owners.ts', '? consumer : queue.creator', '? queue.creator : queue.creator'],
   ),
   mutate('received dead letters have no limit', 'messages of others are kept', [
     'node/machine/delivery/dead-letters.ts',

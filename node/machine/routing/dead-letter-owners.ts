@@ -5,9 +5,9 @@ import { forAnyValue, mapPatterns } from '../../../wire/model/permissions/placeh
 import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { type MessageMetadata, withUsage } from '../backlog/message-metadata.ts'
 import { isReceived, principalOf, receivedBy } from '../base/received.ts'
-import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import type { Queue, State } from '../state/state.ts'
 import { accountOf, hasDiskQuota, usageInQueue } from '../state/usage/quota-owners.ts'
+import { mayHaveDeadLettersOf } from './authorize.ts'
 
 /**
  * Returns the customer with a quota that has received this message from someone else, if any. That is the one in whose
