@@ -34,7 +34,7 @@ it('a page and a file of contracts stay within the sizes that the manual states'
 it('msgpackr writes the same bytes without its decoder', async () => {
   const inPages = await import(pathToFileURL(path.join(dist, 'browser/wire/values/msgpack.js')).href)
   const values = fc.anything({ withTypedArray: true, withDate: true, withMap: true, withSet: true })
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => void expect([...inPages.encode(value)]).toEqual([...encode(value)])),
     { numRuns: runs(3_000) },
   )
