@@ -369,5 +369,9 @@ export const defaults = {
   maxBytes: 64 * 1024 * 1024,
 } as const
 
+/** The highest values that an operator may give the cluster's limits on the keys of stores, and on bytes. */
+export const STORE_KEYS_HIGHEST = 4_000_000
+export const BYTES_HIGHEST = 16 * 1024 ** 3
+
 /** The longest delay of a timer. Browsers and Node store it in 31 bits, and fire a longer timer at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1

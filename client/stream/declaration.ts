@@ -2,8 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import { limits } from '../../wire/limits.ts'
-import { clusterLimits } from '../../wire/model/cluster-limits.ts'
+import { BYTES_HIGHEST, limits, STORE_KEYS_HIGHEST } from '../../wire/limits.ts'
 import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
 import { flag, integer, wholeNumber } from '../base/option-values.ts'
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
@@ -77,8 +76,8 @@ export function declarationOf(stream: string, settings: StreamOptions): Declarat
     keys: flag('keys', settings.keys, false) || undefined,
     offload: flag('offload', settings.offload, false) || undefined,
     latest: isLatest || undefined,
-    maxKeys: given('maxKeys', 1, clusterLimits.storeKeys.highest),
-    maxBytes: given('maxBytes', 1, clusterLimits.storeBytes.highest),
+    maxKeys: given('maxKeys', 1, STORE_KEYS_HIGHEST),
+    maxBytes: given('maxBytes', 1, BYTES_HIGHEST),
   })
   return { type: 'declareStream', stream, retention, bind, ...optional }
 }

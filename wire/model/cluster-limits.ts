@@ -2,10 +2,9 @@
  * The limits on a cluster's capacity, which operators can change. In contrast, limits on the work of one log entry are
  * constants (wire/limits.ts). The error texts in this file are part of the replicated state.
  */
-import { defaults, limits } from '../limits.ts'
+import { BYTES_HIGHEST, defaults, limits, STORE_KEYS_HIGHEST } from '../limits.ts'
 
 const MIB = 1024 ** 2
-const GIB = 1024 ** 3
 
 interface Definition {
   readonly description: string
@@ -28,14 +27,14 @@ function count(description: string, fixed: keyof typeof limits, highest: number,
 }
 
 function bytes(description: string, fixed: () => number): Definition {
-  return { description, unit: 'bytes', fixed, highest: 16 * GIB, memoryEach: 0 }
+  return { description, unit: 'bytes', fixed, highest: BYTES_HIGHEST, memoryEach: 0 }
 }
 
 export const clusterLimits = {
   queues: count('queues', 'queuesMax', 200_000, 3_100),
   partitions: { ...count('partitions of all streams and stores', 'partitionsMax', 50_000, 4_000), byDefault: 10_000 },
   streamBindings: { ...count('bindings of all streams', 'streamBindingsMax', 100_000, 520), byDefault: 20_000 },
-  storeKeys: count('keys of all stores and of streams with keys', 'keysMax', 4_000_000, 330),
+  storeKeys: count('keys of all stores and of streams with keys', 'keysMax', STORE_KEYS_HIGHEST, 330),
   storeBytes: bytes('values of all stores', () => limits.latestBytesMax),
   redisKeys: {
     ...count('Redis keys, without queues and streams', 'keysMax', 4_000_000, 330),
