@@ -55,6 +55,8 @@ export class PageSource {
   readonly #read: ReadSettings
   readonly #signal: AbortSignal
   readonly #createdMs: number
+  /** True if the first read of one key must not wait, so that the reader's position passes the other keys at once. */
+  #isBehind = false
   /**
    * Used only when reading a single key. Each message links to the key's previous message, and one query follows only a
    * limited number of these links. So the key's history is read in chunks. This stack holds the end offsets of the
@@ -97,6 +99,7 @@ export class PageSource {
     const isSnapshot = start.kind === 'first' && keepsLatestOnly(info)
     const ends = partitions.map(endsOf)
     const resolved = isSnapshot ? ends.map(() => 0) : startOffsets(info, start, source)
+    this.#isBehind = this.#read.key !== undefined && !keepsLatestOnly(info) && resolved[0]! < partitions[0]!.next
     // Retention may remove the oldest messages before the first read. That does not count as a gap, unless those
     // messages were stored after this call.
     const isOldest = (number: number) =>
@@ -175,7 +178,8 @@ export class PageSource {
     const { key, prefix, follow } = this.#read
     const isLong = key !== undefined && follow && this.#session.clock.now() - this.#createdMs >= SHORT_POLLS_MS
     const extraMs = isLong ? KEY_WAIT_MS : 0
-    const waitMs = extraMs + Math.floor(this.#settings.requestTimeoutMs / 2)
+    const waitMs = follow && this.#isBehind ? 0 : extraMs + Math.floor(this.#settings.requestTimeoutMs / 2)
+    this.#isBehind = false
     const bytesMax = this.#pageBytes
     this.#pageBytes = bytesMax && bytesMax * PAGE_GROWTH <= GROWING_BYTES_MAX ? bytesMax * PAGE_GROWTH : undefined
     const optional = defined({ ends, snapshotAt, deletionsFrom, key, prefix, keyEnd, bytesMax })

@@ -59,6 +59,34 @@ it('An idle reader of one key polls every 27.5 s, and gets a message at once', a
   expect(seen.bodies).toEqual(['ann'])
 })
 
+it('Writes of other keys do not end the poll of a reader that is behind them', async () => {
+  const { mesh, tell, ann } = await start()
+  const raw = RawClient.of(ann)
+  await tell('ann', 1)
+  await tell('bob')
+  const { identity } = await raw.query('stream', { name: 'notices', key: 'ann' })
+  const poll = (offset: number) =>
+    raw.query('readStream', { name: 'notices', cursor: { identity, offsets: [offset], key: 'ann', waitMs: 2_000 } })
+  expect((await poll(0)).ranges[0]).toEqual([0, 0, 1])
+  const [quiet, woken] = [poll(1), vi.fn()]
+  void quiet.then(woken)
+  await tell('bob')
+  await mesh.advance(1_000)
+  expect(woken).not.toHaveBeenCalled()
+  await tell('ann', 2)
+  expect((await quiet).ranges[0]).toEqual([0, 3, 1])
+})
+
+it("A new reader's position passes the other keys at once, since its page may be left soon", async () => {
+  const { mesh, root, tell, ann } = await start()
+  await tell('bob')
+  const reader = ann.stream('notices').read({ key: 'ann' })
+  follow(reader)
+  await mesh.settled()
+  const { position } = (await root.stream('notices').read().next()).value!
+  expect(await reader.position()).toBe(position)
+})
+
 it('A node ends the polls of a client that has left', async () => {
   const { mesh, ann } = await start()
   const polls = vi.spyOn(Followers.prototype, 'begin')

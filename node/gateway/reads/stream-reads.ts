@@ -107,7 +107,13 @@ export class StreamReads {
     let unseen = cursor
     const isReadable = () => {
       const plan = this.#machine.streams.planRead(name, unseen, 1, 1)
-      if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
+      if (plan === undefined || (plan.gap ?? plan.isIncomplete) !== undefined) return true
+      const quietEnd = this.#quietEnd(name, cursor, plan.offsets[0]!)
+      if (quietEnd !== undefined) {
+        unseen = { ...cursor, offsets: [quietEnd] }
+        return false
+      }
+      if (plan.sealed !== undefined) return true
       // Save the offsets that this check has reached, so that the next check continues from there. This also replaces
       // the start position "oldest" with a fixed offset, so that the reader misses no message that arrives meanwhile.
       if (plan.searched !== undefined || plan.ranges.length === 0) unseen = { ...cursor, offsets: plan.offsets }
@@ -133,6 +139,18 @@ export class StreamReads {
     const keyWait = this.#keyWatch.add(name, cursor, end)
     const unwatch = keyWait?.cancel ?? this.#reader.watch(name, end)
     return () => end(true)
+  }
+
+  /**
+   * Returns the end of a stream with keys, if the cursor follows a key that has no message from the offset `from` on.
+   * Such a reader must wait. A busy stream gets other messages during each round trip, so it would never stop polling.
+   */
+  #quietEnd(name: string, { key, ends, keyEnd, waitMs }: StreamCursor, from: number): number | undefined {
+    if (key === undefined || (ends ?? keyEnd) !== undefined || waitMs === 0) return undefined
+    const { streams } = this.#machine
+    const writes = streams.writtenKeys(name)
+    if (writes === undefined || writes.isStore || streams.cleaning(name, 0) !== undefined) return undefined
+    return (streams.lastOffsetOf(name, key) ?? -1) < from ? Math.max(from, writes.end) : undefined
   }
 
   async read(name: string, cursor: StreamCursor): Promise<CursorPage> {
