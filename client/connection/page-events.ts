@@ -19,6 +19,7 @@ export function watchPage(callbacks: PageCallbacks): () => void {
     if (state === 'left') return
     state = isHidden() ? 'left' : 'leaving'
     if (state === 'left') callbacks.left()
+    else moveLast('visibilitychange', visibilitychange)
   }
   const pageshow = () => {
     const hasLeft = state === 'left'
@@ -28,13 +29,17 @@ export function watchPage(callbacks: PageCallbacks): () => void {
   const visibilitychange = () => {
     if (!isHidden()) return pageshow()
     if (state === 'leaving') return pagehide()
-    // Listeners run in the order in which they were added, so this one moves behind those of the application.
-    removeEventListener('pagehide', pagehide)
-    addEventListener('pagehide', pagehide)
+    moveLast('pagehide', pagehide)
   }
   const listeners = Object.entries({ pagehide, pageshow, visibilitychange, online: () => callbacks.online() })
   for (const [type, listener] of listeners) addEventListener(type, listener)
   return () => {
     for (const [type, listener] of listeners) removeEventListener(type, listener)
   }
+}
+
+/** Listeners run in the order in which they were added, so this moves one behind those of the application. */
+function moveLast(type: string, listener: () => void): void {
+  removeEventListener(type, listener)
+  addEventListener(type, listener)
 }

@@ -24,12 +24,14 @@ function fire(...events: string[]): void {
 }
 
 it.each([
-  ['hidden', 'pagehide'],
-  ['pagehide', 'hidden'],
-])("after %s and %s, the application's last publish precedes the end of the session", async (...events) => {
+  ['hidden', 'pagehide', 'pagehide'],
+  ['hidden', 'pagehide', 'visibilitychange'],
+  ['pagehide', 'hidden', 'pagehide'],
+  ['pagehide', 'hidden', 'visibilitychange'],
+])("after %s and %s, the application's publish on %s precedes the end of the session", async (first, second, type) => {
   const { client, node } = await connected()
-  page.addEventListener('pagehide', () => watched(client.publish('a.b', 1)))
-  fire(...events)
+  page.addEventListener(type, () => watched(client.publish('a.b', 1)))
+  fire(first, second)
   expect([node.order, node.commands]).toEqual([['hello', 'publish', 'control'], ['closeSession']])
   expect(node.socket.ended).toBe('closed')
 })
