@@ -42,9 +42,8 @@ export async function readContent(headers: IncomingMessage['headers'], bytes: Ui
   const [isJson, isText] = [isJsonType(type), /^text\//i.test(type)]
   const unchanged = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
   if (!isJson && !isText) return unchanged
-  const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(type)?.[1] ?? 'utf-8'
-  if (!/^(?:utf-?8|us-ascii)$/i.test(charset))
-    throw new MeshError('Validation', `the text must be UTF-8, not ${charset}`)
+  const charset = otherCharsetOf(type)
+  if (charset !== undefined) throw new MeshError('Validation', `the text must be UTF-8, not ${charset}`)
   const text = readText(bytes)
   if (text === undefined) throw new MeshError('Validation', 'the text is not valid UTF-8')
   if (!isJson) return text
@@ -57,6 +56,12 @@ export async function readContent(headers: IncomingMessage['headers'], bytes: Ui
     if (error instanceof MeshError) throw error
     throw new MeshError('Validation', `the body is not valid JSON: ${(error as Error).message}`)
   }
+}
+
+/** Returns the charset that a content type names, unless it is UTF-8 or ASCII. */
+export function otherCharsetOf(type: string): string | undefined {
+  const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(type)?.[1] ?? 'utf-8'
+  return /^(?:utf-?8|us-ascii)$/i.test(charset) ? undefined : charset
 }
 
 async function encodeInSteps(json: string): Promise<unknown> {

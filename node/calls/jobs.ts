@@ -2,7 +2,7 @@
 import type { JobStatus, Queue } from '../../client/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
-import { jsonOf } from '../adapters/shared/json.ts'
+import { jsonOf, withBigIntsAsNumbers } from '../adapters/shared/json.ts'
 import { readContent } from '../admin/index.ts'
 import type { Call } from './call.ts'
 import { numberIn, propertiesOf, type Route, type RouteContext, textIn } from './route.ts'
@@ -48,7 +48,7 @@ async function follow({ call, names: [name = '', id = ''], stopping, withClient 
     else if (waitMs) ended = await untilEnded(queue, id, until, () => {})
     if (ended === undefined && stopping.aborted && call.wantsLines)
       throw new MeshError('Draining', 'the node is about to stop')
-    const status = ended ?? (await queue.status(id, { signal: call.signal }))
+    const status = withBigIntsAsNumbers(ended ?? (await queue.status(id, { signal: call.signal })))
     call.check()
     if (call.wantsLines) call.endLines(status)
     else call.sendJson(200, status)
@@ -69,7 +69,7 @@ async function sendChanges(call: Call, queue: Queue, id: string, until: AbortSig
   let cancelRepeat = call.clock.setTimer(REPEAT_MS, repeat)
   try {
     return await untilEnded(queue, id, until, (status) => {
-      line = jsonOf(status)
+      line = jsonOf(withBigIntsAsNumbers(status))
       cancelRepeat()
       cancelRepeat = call.clock.setTimer(REPEAT_MS, repeat)
       return call.sendLine(line)

@@ -6,7 +6,7 @@ import { limits } from '../../wire/limits.ts'
 import { encodeMessage } from '../../wire/message/message.ts'
 import { checkTopic } from '../../wire/model/name-checks.ts'
 import { convertMessage } from '../adapters/shared/body.ts'
-import { isJsonType, readContent } from '../admin/index.ts'
+import { isJsonType, otherCharsetOf, readContent } from '../admin/index.ts'
 import { callerJsonOf } from '../auth/caller.ts'
 import type { Call } from './call.ts'
 import { isAnswer } from './errors.ts'
@@ -51,7 +51,9 @@ async function sendChunks(call: Call, chunks: AsyncIterable<Uint8Array>): Promis
 /** The node does not parse a request on its way. After a failure it does, since malformed JSON is the caller's fault. */
 async function checkJson({ exchange }: Call, message: Uint8Array, { outcome }: MeshError): Promise<void> {
   const { headers } = exchange.request
-  if (!isJsonType(headers['content-type'] ?? '')) return
+  const type = headers['content-type'] ?? ''
+  // A responder reads other charsets too, which `readContent` refuses.
+  if (!isJsonType(type) || otherCharsetOf(type) !== undefined) return
   await readContent(headers, convertMessage(message).body).catch((error: MeshError) => {
     throw new MeshError(error.code, error.message, { outcome })
   })

@@ -20,12 +20,16 @@ let latest: Decoding = { contentType: '', format: 'bytes', charset: '' }
  * Decodes a body by its MIME type: JSON, text or MessagePack. Other types stay bytes. Throws if the bytes do not match
  * the type, or if the platform does not support its charset.
  */
-export function decodeTyped(bytes: Uint8Array, contentType: string): unknown {
+export function decodeTyped(
+  bytes: Uint8Array,
+  contentType: string,
+  parseJson: (json: string) => unknown = JSON.parse,
+): unknown {
   if (latest.contentType !== contentType) latest = decodingOf(contentType)
   const { format, charset } = latest
   switch (format) {
     case 'json':
-      return JSON.parse(textOf(bytes, charset))
+      return parseJson(textOf(bytes, charset))
     case 'text':
       return textOf(bytes, charset)
     case 'messagePack':
