@@ -352,7 +352,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (effect.type === 'attached') this.#attached(effect.to)
     else if (effect.type === 'detached') {
       if (effect.reason === 'moved') this.#moves.left(effect.to)
-      this.#absent.detached(effect.to.session, effect.reason === 'closed' || effect.reason === 'expired')
+      const { to, reason } = effect
+      this.#absent.detached(to.session, reason === 'closed' || reason === 'expired' || reason === 'slowConsumer')
     }
   }
 
