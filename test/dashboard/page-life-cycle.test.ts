@@ -98,6 +98,7 @@ it.each(['a link', 'a reload', 'closing'])("a page's last publishes are stored a
     'first',
     `addEventListener('pagehide', () => client.queue('last').send('pagehide'))
     document.addEventListener('visibilitychange', () => client.queue('last').send('visibilitychange'))
+    addEventListener('visibilitychange', () => client.queue('last').send('window'))
     history.replaceState(null, '', '/second')`,
   )
   if (how === 'closing') await close()
@@ -108,7 +109,7 @@ it.each(['a link', 'a reload', 'closing'])("a page's last publishes are stored a
   await hasOnly(...(how === 'closing' ? [] : ['second']))
   await eventually(async () => {
     const bodies = (await service.queue('last').peek({ max: 10 })).map(({ body }) => body)
-    expect(bodies.sort()).toEqual(['pagehide', 'visibilitychange'])
+    expect(bodies.sort()).toEqual(['pagehide', 'visibilitychange', 'window'])
     return true
   })
 })
