@@ -405,7 +405,10 @@ export class Connection {
     } else {
       if (this.#state === 'attached' && REJECTIONS.includes(error.code)) this.#callbacks.rejected(error)
       this.#lost(error, 'close')
-      if (error.code === 'Unauthorized' && this.#refusals.add(this.#clock.now())) this.#callbacks.loginRevoked(error)
+      if (error.code !== 'Unauthorized') return
+      // While the token function fails, the node sees an old token, whose refusal says nothing about the login.
+      if (this.#tokens.isFailing) this.#refusals.clear()
+      else if (this.#refusals.add(this.#clock.now())) this.#callbacks.loginRevoked(error)
     }
   }
 

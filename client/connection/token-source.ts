@@ -23,6 +23,8 @@ type Renew = (token: string) => Promise<{ readonly expiresInMs?: number }>
 export class TokenSource {
   /** The token for the next hello. */
   current: string | undefined
+  /** True from a failure of the function until it gives a token again. */
+  isFailing = false
   readonly #settings: Settings
   readonly #clock: Clock
   readonly #renew: Renew
@@ -68,6 +70,7 @@ export class TokenSource {
       if (isOver) return
       this.stop()
       if (failure === undefined) return done()
+      this.isFailing = true
       if (this.current === undefined)
         return done(new MeshError('Connection', `the token function has failed: ${errorText(failure.cause)}`, failure))
       warn(failure.cause)
@@ -90,6 +93,7 @@ export class TokenSource {
       calls.taken = call
       this.#isRefused &&= token === this.current
       this.current = token
+      this.isFailing = false
     }
     const answered = (failure?: { readonly cause: unknown }) => {
       calls.ended = Math.max(calls.ended, call)

@@ -159,6 +159,36 @@ it('waits for a slow function after its token was refused', async () => {
   expect([core.access.failedLogins, answers.length]).toEqual([0, 1])
 })
 
+it.each([
+  ['throws', () => Promise.reject(new Error('down'))],
+  ['hangs', () => new Promise<string>(() => {})],
+])('a watch outlasts a token function that %s beyond the expiry, but not refused new tokens', async (_, outage) => {
+  const { clock, provider, root, connect, sessions } = await start()
+  await root.admin.setUser('billing', { rights: { read: ['carts'] } })
+  await root.store('carts').declare()
+  let token = async () => provider.token({}, { seconds: 10 })
+  const watch = (await connect({ token: () => token(), reconnect: {} })).store('carts').watch('ann')
+  const next = () => watch.next().catch((error) => error)
+  /** The node checks signatures in real time, so the virtual time passes in small steps. */
+  const passUntil = (isDone: () => boolean) => eventually(() => clock.advance(1_000).then(isDone))
+
+  const change = next()
+  token = outage
+  const endMs = clock.now() + 100_000
+  await passUntil(() => clock.now() > endMs)
+  expect(sessions()).toEqual([])
+  await root.store('carts').set('ann', 'hat')
+  token = async () => provider.token({}, { seconds: 3_600 })
+  await passUntil(() => sessions().length === 1)
+  expect(await clock.passUntil(change)).toMatchObject({ value: { value: 'hat' } })
+
+  const ended = vi.fn()
+  void next().then(ended)
+  await root.admin.setUser('billing', { trust: { 'corp:sub=ann': null } })
+  await passUntil(() => ended.mock.calls.length > 0)
+  expect(ended).toHaveBeenCalledWith(expect.objectContaining({ code: 'Unauthorized' }))
+})
+
 it("renews an adapter's session only for the same user, and keeps the old login after a failure", async () => {
   const { clock, provider, core, connect, sessions } = await start()
   await connect({ token: provider.token({}, { seconds: 10 }) })
