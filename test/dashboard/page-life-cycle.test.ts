@@ -89,6 +89,32 @@ it('a page gives up its session in the back-forward cache, and goes on when it r
   await hasOnly('first')
 })
 
+it("the shop's page does not repeat the notices that a later page has shown, when it returns from the cache", async () => {
+  const { service, run, answers, openTab } = await start()
+  const notices = service.stream('notices')
+  await notices.declare({ keys: true, retention: 'forever' })
+  const source = readFileSync(path.join(DIST, '../examples/shop/notices.js'), 'utf8')
+  const module = `data:text/javascript,${encodeURIComponent(source.replace(/^import .*/m, "const sub = 'ann'"))}`
+  const follow = `const { followNotices } = await import(${JSON.stringify(module)})
+    followNotices((text) => { sessionStorage.shown = (sessionStorage.shown ?? '') + text })`
+  async function notify(page: string, text: string) {
+    await notices.append('notice', text, { key: 'ann' })
+    const shown = async () => (await run(page, "return sessionStorage.shown ?? ''")) as string
+    await eventually(async () => (await shown()).endsWith(text))
+    return await shown()
+  }
+  await openTab('first')
+  await run('first', follow)
+  await notify('first', 'a')
+  await run('first', "setTimeout(() => location.assign('/second'))")
+  await answers('second')
+  await run('second', follow)
+  await notify('second', 'b')
+  await run('second', 'setTimeout(() => history.back())')
+  await answers('first')
+  expect(await notify('first', 'c')).toBe('abc')
+})
+
 it.each(['a link', 'a reload', 'closing'])("a page's last publishes are stored after %s", async (how) => {
   const { service, run, answers, openTab, hasOnly } = await start()
   await service.queue('last').declare()
