@@ -11,6 +11,7 @@ import { FrameType } from './codec/frame-reader.ts'
 import { nameOf, readMethod } from './codec/methods.ts'
 import type { Content, Method, MethodName, Methods } from './codec/types.ts'
 import type { FrameStream } from './frame-stream.ts'
+import { isFromWorker } from './mapping/request-names.ts'
 
 export interface ChannelFramesContext
   extends Pick<
@@ -77,6 +78,17 @@ export class ChannelFrames {
       return !storesNothing && this.#channel?.isPartOfDraining?.(publish) === true
     } catch {
       return true
+    }
+  }
+
+  /** Whether this frame, which is not read yet, is part of a worker's reply or of its report on a job. */
+  isFromWorker(type: number, payload: Uint8Array): boolean {
+    try {
+      const begins = type === FrameType.method && nameOf(payload) === 'basic.publish'
+      const method = begins ? readMethod(payload) : this.#reader.unfinished
+      return method?.name === 'basic.publish' && isFromWorker(method)
+    } catch {
+      return false
     }
   }
 

@@ -277,12 +277,21 @@ export class AmqpConnection {
   /** Only a method waits. A message that has begun may hold a part of the node's memory budget, so it is read to its end. */
   #isWithinRates(type: number, channel: number, payload: Uint8Array): boolean {
     if (this.#throttle?.rates === undefined || type !== FrameType.method) return true
-    return this.#throttle.admits(trafficKindOf(type, channel, payload), () => this.#stream.resume('rates'))
+    return this.#throttle.admits(this.#trafficKindOf(type, channel, payload), () => this.#stream.resume('rates'))
   }
 
   #count(type: number, channel: number, payload: Uint8Array): void {
     if (this.#throttle?.rates !== undefined)
-      this.#throttle.take(trafficKindOf(type, channel, payload), Number(type === FrameType.method), payload.length)
+      this.#throttle.take(
+        this.#trafficKindOf(type, channel, payload),
+        Number(type === FrameType.method),
+        payload.length,
+      )
+  }
+
+  #trafficKindOf(type: number, channel: number, payload: Uint8Array): TrafficKind {
+    if (channel === 0 || (type === FrameType.method && SETTLING.includes(nameOf(payload)))) return 'upkeep'
+    return this.#channels.get(channel)?.isFromWorker(type, payload) ? 'upkeep' : 'messages'
   }
 
   #awaitRates(): false {
@@ -529,10 +538,6 @@ export class AmqpConnection {
     await Promise.all(channels.map((frames) => frames.drain()))
     await Promise.all(channels.map((frames) => frames.close()))
   }
-}
-
-function trafficKindOf(type: number, channel: number, payload: Uint8Array): TrafficKind {
-  return channel === 0 || (type === FrameType.method && SETTLING.includes(nameOf(payload))) ? 'upkeep' : 'messages'
 }
 
 function isPublish(type: number, payload: Uint8Array): boolean {

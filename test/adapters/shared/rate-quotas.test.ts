@@ -7,6 +7,7 @@ import type { Client, QuotaChanges } from '../../../client/index.ts'
 import { batchOf } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { eventually } from '../../support/eventually.ts'
+import { bytesOf, caller, inbox, json, replyTo } from '../amqp/rpc.ts'
 import { wireClientOf } from '../kafka/cluster.ts'
 
 const LARGE = 'x'.repeat(200_000)
@@ -64,6 +65,40 @@ it('stops reading an AMQP connection at its next publish, but not at an acknowle
   await channel.waitForConfirms()
   expect(await ready('held')).toBe(1)
   await connection.close()
+})
+
+it("counts an AMQP caller's requests as messages, but not a worker's replies and reports on jobs", async () => {
+  const { untilThrottled, lift } = await addUser('serving', { bytesPerSecond: 1_000 })
+  await root.admin.setUser('serving', { rights: { queues: ['#'], publish: ['#'], respond: ['#'] } })
+  const renders = root.queue('renders')
+  await renders.declare({ results: { ttlMs: 3_600_000 } })
+  const { id } = await renders.send(1)
+  await root.respond('own', () => 1)
+  const open = async () => {
+    const connection = await amqp.connect(`amqp://serving:${PASSWORD}@127.0.0.1:${mesh.node('n1').amqpPort}`)
+    onTestFinished(() => connection.close())
+    return await connection.createChannel()
+  }
+  const [worker, calling] = [await open(), await open()]
+  const [requests, jobs] = [await inbox(worker, 'amq.request.price'), await inbox(worker, 'renders')]
+  const call = await caller(calling)
+  // This request leaves the identity over its quota for minutes.
+  await call('amq.request.own', Buffer.from(LARGE))
+  let isAnswered = false
+  const held = call('amq.request.own', bytesOf(1)).then(() => (isAnswered = true))
+  await untilThrottled()
+  try {
+    const replying = root.request('price', 1)
+    replyTo(worker, await requests.next(), bytesOf(21), json)
+    expect((await replying).body).toBe(21)
+    const job = await jobs.next()
+    worker.sendToQueue(`amq.job.${job.fields.deliveryTag}`, bytesOf('done'), json)
+    worker.ack(job)
+    expect([await renders.result(id), isAnswered]).toEqual(['done', false])
+  } finally {
+    await lift()
+    await held
+  }
 })
 
 it('stops reading all Redis connections of an identity', async () => {

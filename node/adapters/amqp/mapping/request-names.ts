@@ -3,6 +3,7 @@ import { topicMatches } from '../../../../wire/model/topic-match.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { PublicFacts } from '../../shared/session-view.ts'
 import { AmqpError } from '../codec/errors.ts'
+import type { Methods } from '../codec/types.ts'
 import { named } from '../errors.ts'
 
 const REQUEST = 'amq.request.'
@@ -67,6 +68,11 @@ export interface ReplyTarget {
 
 export function replyAddressOf({ token, node }: ReplyTarget): string {
   return node === undefined ? `${REPLY}${token}` : `${REPLY}${token}${BEFORE_NODE}${node}`
+}
+
+/** Whether a publish is a worker's reply, or its report on a job. */
+export function isFromWorker({ exchange, routingKey }: Methods['basic.publish']): boolean {
+  return exchange === '' && (isRequestReplyAddress(routingKey) || isJobAddress(routingKey))
 }
 
 export function isRequestReplyAddress(queue: string): boolean {

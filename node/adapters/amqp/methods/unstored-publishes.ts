@@ -7,7 +7,13 @@ import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Content, Methods } from '../codec/types.ts'
 import { asAmqpError } from '../errors.ts'
-import { isJobAddress, isRequestReplyAddress, type RequestQueues, readJobAddress } from '../mapping/request-names.ts'
+import {
+  isFromWorker,
+  isJobAddress,
+  isRequestReplyAddress,
+  type RequestQueues,
+  readJobAddress,
+} from '../mapping/request-names.ts'
 import { Calls } from './calls.ts'
 import type { Consumers } from './consumers.ts'
 import { detached, type Publication, type Publisher } from './publisher.ts'
@@ -40,9 +46,8 @@ export class UnstoredPublishes {
     })
   }
 
-  takes({ exchange, routingKey }: Methods['basic.publish']): boolean {
-    if (exchange !== '') return false
-    return isRequestReplyAddress(routingKey) || isJobAddress(routingKey) || this.#parts.requestQueues.has(routingKey)
+  takes(publish: Methods['basic.publish']): boolean {
+    return isFromWorker(publish) || (publish.exchange === '' && this.#parts.requestQueues.has(publish.routingKey))
   }
 
   /** Throws AmqpError. A delayed chunk returns no promise, since closing its channel must not wait for its caller. */
