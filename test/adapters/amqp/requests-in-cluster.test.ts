@@ -3,9 +3,12 @@ import { once } from 'node:events'
 import amqp from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import type { MeshError } from '../../../client/index.ts'
+import { RawClient } from '../../../client/raw/index.ts'
 import { fitHeaders } from '../../../node/adapters/amqp/codec/fit-headers.ts'
 import { readProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
 import { NODE_REQUEST_BYTES_MAX } from '../../../node/adapters/amqp/request-memory.ts'
+import { encodeProperties } from '../../../wire/message/message.ts'
+import { encodeBytes } from '../../../wire/message/raw-message.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -52,6 +55,21 @@ describe('With users', () => {
     expect(jsonIn(await replying)).toBe('yours')
     expect(jsonIn(await call('amq.request.shop.bob.cart', bytesOf(1))).err.code).toBe('Forbidden')
     await expect(worker.consume('amq.request.payroll', () => {})).rejects.toThrow('403')
+  })
+
+  it("a worker gets the property user_id only if that is the caller's user", async () => {
+    const { mesh, token, worker, call } = await shop()
+    const requests = await inbox(worker, 'amq.request.shop.#')
+    void call('amq.request.shop.ann.cart', bytesOf(1), { userId: 'customer' })
+    expect((await requests.next()).properties.userId).toBe('customer')
+    const forged = encodeProperties({ amqp: writeProperties({ userId: 'worker' }) } as never)
+    const message = encodeBytes(forged, bytesOf(1), Buffer.alloc)
+    const page = RawClient.of(await mesh.client('n1', { token }))
+    const replying = page.request('shop.ann.cart', message, HOUR_MS, new AbortController().signal)
+    const request = await requests.next()
+    replyTo(worker, request, bytesOf(1))
+    await replying
+    expect(request.properties.userId).toBeUndefined()
   })
 
   it('a customer gets only the errors that are answers', async () => {

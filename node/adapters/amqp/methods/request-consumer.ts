@@ -168,10 +168,13 @@ export class RequestConsumer {
     const [id, isStream] = [randomUUID(), deadline === undefined]
     try {
       const { properties, body } = contentOf(host, { id, row: { message, topic } })
+      const { correlationId = id, userId } = readProperties(properties)
       const addressed = editProperties(properties, {
         replyTo: replyAddressOf({ token, node: isStream ? this.#options.streams.node : undefined }),
         // Some frameworks reply only with a correlation id. The token would show a node's name to the caller.
-        correlationId: readProperties(properties).correlationId ?? id,
+        correlationId,
+        // Workers trust this property, and only the AMQP port has checked it.
+        userId: caller === undefined || userId === caller.user ? userId : undefined,
         expiration: deadline && String(Math.max(1, this.#raw.msUntil(deadline))),
       })
       const headers = { [CALLER_HEADER]: caller && tableOf({ ...caller }), 'x-stream': isStream || undefined }
