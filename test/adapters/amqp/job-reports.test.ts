@@ -2,6 +2,9 @@
 import type { Channel, ConsumeMessage, Options } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import type { QueueOptions } from '../../../client/index.ts'
+import { ForwardedDelivery } from '../../../client/raw/index.ts'
+import { JobReports } from '../../../node/adapters/amqp/methods/job-reports.ts'
+import { MemoryBudget } from '../../../node/base/memory-budget.ts'
 import { limits } from '../../../wire/limits.ts'
 import { eventually } from '../../support/eventually.ts'
 import { connect, newName, openChannel, rejectionOf, sdk } from './rabbit.ts'
@@ -106,6 +109,19 @@ describe('In a transaction', () => {
     await tx.commit()
     expect(await queue.status(id)).toMatchObject({ state: 'failed', error: 'no ink' })
   })
+})
+
+it('a report that is committed after its job was settled takes no memory', () => {
+  const budget = new MemoryBudget(2 ** 20)
+  const reports = new JobReports(budget)
+  const publication = { content: { body: bytesOf('printed') }, properties: json } as never
+  const job = new ForwardedDelivery({ delivery: 1 } as never, undefined as never)
+  reports.keep(job, publication)
+  expect(budget.bytes).toBeGreaterThan(0)
+  job.markSettled()
+  reports.forget(job)
+  reports.keep(job, publication)
+  expect(budget.bytes).toBe(0)
 })
 
 describe('A requeued job', () => {

@@ -37,6 +37,8 @@ export class JobReports {
   keep(job: ForwardedDelivery, publication: Publication): void {
     const report = reportOf(publication)
     this.forget(job)
+    // A transaction may commit a report after `recover` has settled its job. Nothing would forget that report.
+    if (!job.isOpen) return
     if (!this.#budget.fits(report.bytes)) {
       const limit = `${this.#budget.bytesMax} bytes`
       throw new AmqpError(406, `the results of this connection's unsettled jobs have more than ${limit}: settle them`)
