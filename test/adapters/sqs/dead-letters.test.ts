@@ -22,6 +22,18 @@ it.each(['never had', 'has lost'])('A queue that %s a policy keeps rejected and 
   expect(await client.queue('meshmq.dead-letters').redrive({ origin: queue.name })).toBe(2)
 })
 
+it.each(['no policy', 'a policy', 'a removed policy'])("A queue's own backoff holds with %s", async (kind) => {
+  const [sqs, client] = [newSqs(), await sdk()]
+  const [dead, queue] = [await newQueue(sqs), await newQueue(sqs)]
+  const set = (Attributes: Record<string, string>) => sqs.setQueueAttributes({ QueueUrl: queue.QueueUrl, Attributes })
+  await client.queue(queue.name).declare({ retry: { initialMs: 3_600_000 } })
+  if (kind !== 'no policy') await set(policyFor(dead, 5))
+  if (kind === 'a removed policy') await set({ RedrivePolicy: '' })
+  await queue.send('job')
+  await queue.hide((await queue.receive())[0], 0)
+  expect(await client.queue(queue.name).stats({ consistent: true })).toMatchObject({ ready: 0, delayed: 1 })
+})
+
 it('The end of its retention deletes a message, with a policy and without one', async () => {
   const [sqs, client] = [newSqs(), await sdk()]
   const dead = await newQueue(sqs)

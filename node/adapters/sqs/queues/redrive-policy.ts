@@ -46,6 +46,15 @@ export function isPolicyOf({ name, settings }: NamedQueue, policy: string, call:
 
 /** Validates a redrive policy, and returns the settings that it maps to. `policy` is a JSON object, or empty. */
 export function redriveChanges(policy: string, queue: string, call: Call, stored: Stored): SettingChanges {
+  const changes = settingsOfPolicy(policy, queue, call, stored)
+  const chosen = call.view.queueInfo(queue)?.retry
+  if (chosen === undefined || chosen.initialMs === 0) return changes
+  // A backoff that was chosen through the SDK is no part of a redrive policy, and stays.
+  const { retry: _, ...others } = changes
+  return others
+}
+
+function settingsOfPolicy(policy: string, queue: string, call: Call, stored: Stored): SettingChanges {
   stored.delete(OWN_RECEIVE_COUNT)
   const fields: Readonly<Record<string, unknown>> = JSON.parse(policy || '{}')
   if (Object.keys(fields).length === 0) {
