@@ -62,7 +62,7 @@ export class Call {
   }
 
   get wantsLines(): boolean {
-    return this.exchange.request.headers.accept?.toLowerCase().includes(NDJSON) === true
+    return prefersLines(this.exchange.request.headers.accept ?? '')
   }
 
   end(reason: MeshError): void {
@@ -153,4 +153,18 @@ export class Call {
       if (!this.signal.aborted) this.#watchLogin()
     })
   }
+}
+
+/**
+ * Whether an `Accept` header names NDJSON, and prefers no plain JSON to it (RFC 9110, 12.5.1). At equal weights the first
+ * one wins, since a client that is generated from the OpenAPI document may name both.
+ */
+function prefersLines(accept: string): boolean {
+  let best = { type: '', weight: 0 }
+  for (const range of accept.toLowerCase().split(',')) {
+    const [type = '', ...parameters] = range.split(';').map((part) => part.trim())
+    const weight = Number(parameters.find((each) => each.startsWith('q='))?.slice(2) ?? 1)
+    if ((type === NDJSON || type === 'application/json') && weight > best.weight) best = { type, weight }
+  }
+  return best.type === NDJSON
 }

@@ -75,6 +75,24 @@ it("keeps a responder's HTML from running in the dashboard's origin", async () =
   expect((await http.post('/request/odd')).headers.get('content-type')).toBe('application/octet-stream')
 })
 
+it('sends lines only to a caller that prefers them to JSON', async () => {
+  await client.respond('one', () => 1)
+  const [lines, whole] = ['application/x-ndjson', 'application/json']
+  for (const [accept, expected] of [
+    ['*/*', whole],
+    [`${lines};q=0`, whole],
+    [`${lines}; Q=0.5, ${whole}`, whole],
+    [`${whole}, ${lines}`, whole],
+    [`${lines}, ${whole}`, lines],
+    [`${whole};q=0.9, Application/X-NDJSON; charset=utf-8`, lines],
+    [`*/*, ${lines}`, lines],
+  ] as const) {
+    const response = await http.post('/request/one', '1', { accept })
+    await response.text()
+    expect(response.headers.get('content-type'), accept).toContain(expected)
+  }
+})
+
 it('has a status for each way to fail', async () => {
   await client.respond('take', () => Promise.reject(soldOut()))
   await client.respond('crash', ({ body }) => Promise.reject(new TypeError(`no ${body}`)))
