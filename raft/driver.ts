@@ -266,6 +266,11 @@ export class RaftDriver {
     return this.#stalls.excusesSilence(this.#core.appliedIndex)
   }
 
+  /** The peers that have answered this leader within an election timeout. None if this member does not lead. */
+  responsivePeers(): NodeId[] {
+    return this.#core.peersHeardWithin(this.#electionTicks)
+  }
+
   status(): RaftStatus {
     return this.#core.status()
   }

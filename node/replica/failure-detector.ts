@@ -55,6 +55,15 @@ export class FailureDetector {
     if (this.#stopPolling !== undefined) this.#detachLocalSessions(node)
   }
 
+  /** Keeps customers from counting as slow because their node is. Call it about once a second, while leading. */
+  reportSilentNodes(responsive: readonly string[]): void {
+    const { group, machine, own, proposer } = this.#options
+    for (const { node, bootId } of machine.sessions.boots()) {
+      if (node === own || responsive.includes(node) || !machine.sessions.hasCustomerBacklog(node)) continue
+      proposer.gather(encodeNodeCommand(group, { type: 'nodeSilent', node, bootId }))
+    }
+  }
+
   #detachLocalSessions(node: string): void {
     const { group, machine, mesh, proposer } = this.#options
     if (!mesh.down(node)) return

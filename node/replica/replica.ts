@@ -196,6 +196,7 @@ export class Replica implements StateMachine {
       this.router.resendStalled()
       this.#clusterClock.refresh()
       this.proposer.checkClock()
+      if (this.#isProposing) this.#failureDetector.reportSilentNodes(this.driver.responsivePeers())
       if (!this.hasOlderRules) for (const task of [...this.#leaderTasks, this.#node.bucket]) task.check()
       this.driver.shrinkCache()
       if (this.#heapShortage !== undefined && this.#role.role === 'leader') this.driver.transferLeadership()

@@ -39,7 +39,7 @@ function scene(version = 5) {
     }
   }
   const released = () => ['local', 'remote'].filter((name) => world.machine.queues.stats(name)!.ready === 1)
-  return { remote: remote!, peer, watch, pass, released }
+  return { world, remote: remote!, peer, watch, pass, released }
 }
 
 describe('a node whose process is gone', () => {
@@ -80,6 +80,25 @@ it('a node that is only silent keeps the messages of all its clients for the gra
   expect(released()).toEqual([])
   await pass(2_000)
   expect(released()).toEqual(['local', 'remote'])
+})
+
+it.each([
+  [[], 0],
+  [['n2'], 1],
+])('with the responsive peers %j, %i stalled pages on n2 lose their sessions', (responsive, count) => {
+  const { world, watch } = scene(11)
+  const root = world.open({ isLocal: true })
+  root.control({ type: 'setUser', user: 'customer', rights: { queues: ['own.{{sub}}'] } })
+  root.control({ type: 'setUser', user: 'service', rights: { queues: ['#'] }, quotas: { queuedMessages: 1 } })
+  const fields = { node: 'n2', bootId: 1, nonce: 2, connection: 1, name: '', leaseMs: 60_000, detachGraceMs: 1_000 }
+  const page = new Client(world, world.node({ type: 'openSession', ...fields, user: 'customer sub=ann' })[0] as never)
+  page.control({ type: 'declareQueue', queue: 'own.ann', durable: false, exclusive: true })
+  world.open({ user: 'service', isLocal: true }).publish('#own.ann')
+  const ended = Array.from({ length: 12 }).flatMap(() => {
+    watch.reportSilentNodes(responsive)
+    return world.advance(1_000).filter(({ type }) => type === 'slowConsumerEnded')
+  })
+  expect(ended).toHaveLength(count)
 })
 
 it('a gateway reports to the cluster that a client runs in its process', async () => {

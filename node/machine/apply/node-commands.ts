@@ -28,6 +28,7 @@ import {
   returnAllBut,
   startBoot,
 } from '../lifecycle/sessions.ts'
+import { excuseBacklogs } from '../lifecycle/slow-consumers.ts'
 import { noteDisruption, protocolNodeCommands } from '../protocols.ts'
 import { principalProblem } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -43,6 +44,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   detach,
   nodeStarted,
   advertise,
+  nodeSilent,
   nodeLost,
   memoryMeasured,
   clocksRead,
@@ -131,6 +133,10 @@ function nodeStarted(context: ApplyContext, fields: Fields): void {
   const { node, bootId } = fields
   if (!startBoot(context, node, bootId)) context.effects.push({ type: 'bootRefused', node, bootId })
   else noteDisruption(context.state)
+}
+
+function nodeSilent({ state }: ApplyContext, fields: Fields): void {
+  if (isBoot(fields) && state.boots.get(fields.node)?.bootId === fields.bootId) excuseBacklogs(state, fields.node)
 }
 
 function nodeLost(context: ApplyContext, fields: Fields): void {

@@ -376,6 +376,8 @@ export const FLOW_RESULTS_QUOTA_FACTOR = 2
 
 /** A customer's private queue is stalled if it has not worked off as many messages as it held this long ago. */
 export const STALLED_QUEUE_MS = 5_000
+/** After its node was last reported silent, a queue has this much longer. The SDK takes about as long to leave a node. */
+export const SILENT_NODE_EXCUSE_MS = 15_000
 /** The first entry in each period of this length looks for stalled queues. */
 export const STALLED_QUEUE_CHECK_MS = 1_000
 

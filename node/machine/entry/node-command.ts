@@ -84,6 +84,11 @@ export type NodeCommand =
       readonly latestMs: number
       readonly isNewLeader: boolean
     }
+  /**
+   * This boot does not answer the leader, so its customers cannot work off their private queues. Since machine version
+   * 11.
+   */
+  | ({ readonly type: 'nodeSilent' } & Boot)
   /** The leader can no longer reach this boot. Detaches its sessions. */
   | ({ readonly type: 'nodeLost' } & Boot)
   /**

@@ -8,12 +8,12 @@
 
 import { hasClaims, userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { countsAsQueued } from '../backlog/usage.ts'
-import { STALLED_QUEUE_CHECK_MS, STALLED_QUEUE_MS } from '../base/constants.ts'
+import { SILENT_NODE_EXCUSE_MS, STALLED_QUEUE_CHECK_MS, STALLED_QUEUE_MS } from '../base/constants.ts'
 import { isReceived } from '../base/received.ts'
 import { Tally } from '../base/tally.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { roomInQuota } from '../state/quotas.ts'
-import type { Queue, Session, State } from '../state/state.ts'
+import { currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { closeSession } from './sessions.ts'
 
 const QUOTAS = ['diskBytes', 'queuedMessages'] as const
@@ -55,10 +55,24 @@ function noteBacklog(queue: Queue, timeMs: number): number {
   const due = Math.min(length, published - settled)
   if (due <= 0) queue.backlogMs = Number.POSITIVE_INFINITY
   else if (queue.backlogMs === Number.POSITIVE_INFINITY || settled >= queue.backlogEnd) {
-    queue.backlogMs = timeMs
+    // An excuse lasts while the queue catches up.
+    queue.backlogMs = Number.isFinite(queue.backlogMs) ? Math.max(queue.backlogMs, timeMs) : timeMs
     queue.backlogEnd = settled + due
   }
   return queue.backlogMs
+}
+
+/** Yields the private queues of the node's customers that had a backlog at the last check. */
+export function* watchedQueues(state: State, node: string): Generator<Queue> {
+  for (const session of state.boots.get(node)?.sessions ?? []) {
+    if (currentAttachment(session) === undefined) continue
+    for (const queue of session.exclusiveQueues) if (Number.isFinite(queue.backlogMs)) yield queue
+  }
+}
+
+/** Gives the customers of a silent node the time to notice that, to move, and to work off what has piled up. */
+export function excuseBacklogs(state: State, node: string): void {
+  for (const queue of watchedQueues(state, node)) queue.backlogMs = state.timeMs + SILENT_NODE_EXCUSE_MS
 }
 
 /** Returns the room of each user and customer that has used more of the quota than it has left. */

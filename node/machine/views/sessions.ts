@@ -6,6 +6,7 @@ import type { Identity } from '../../../wire/model/trust.ts'
 import type { PublishSpan } from '../base/publish-index.ts'
 import { entryIndexOf } from '../entry/entry.ts'
 import type { Boot } from '../entry/node-command.ts'
+import { watchedQueues } from '../lifecycle/slow-consumers.ts'
 import { type SessionInfo, sessionInfoOf } from '../queries/stats.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import { allListeners, detachedListenersOf, listenersOf } from '../routing/responders.ts'
@@ -57,6 +58,11 @@ export class SessionsView extends View {
       const to = currentAttachment(session)
       if (session.isLocal && to !== undefined) yield to
     }
+  }
+
+  /** Whether a customer on this node has a private queue whose backlog could come to count as stalled. */
+  hasCustomerBacklog(node: string): boolean {
+    return !watchedQueues(this.state, node).next().done
   }
 
   /**

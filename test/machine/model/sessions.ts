@@ -10,6 +10,7 @@ import { nameOf } from './principals.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { attachedAs, excessOf } from './quotas.ts'
 import { expire, requeue } from './settlement.ts'
+import { excuseBacklogs } from './slow-consumers.ts'
 import type { ModelSession, ModelState } from './state.ts'
 
 type NodeFrame = Extract<TestFrame, { kind: 'node' }>['command']
@@ -63,6 +64,8 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
       return readClocks(model, command)
     case 'membersHeard':
       return hear(model, command.members)
+    case 'nodeSilent':
+      return excuseBacklogs(model, command.node, command.bootId)
     case 'nodeLost': {
       disrupt(model)
       const boot = model.boots.find((each) => each.node === command.node && each.bootId === command.bootId)

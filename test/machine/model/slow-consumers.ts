@@ -38,9 +38,17 @@ export function endSlowConsumers(model: ModelState, previousMs: number, counters
   for (const session of ended) close(model, session, 'slowConsumer')
 }
 
+export function excuseBacklogs(model: ModelState, node: string, bootId: number): void {
+  for (const queue of model.queues) {
+    const [backlog, to] = [backlogs.get(queue), queue.owner?.to]
+    if (backlog !== undefined && to?.node === node && to.bootId === bootId) backlog.ms = model.timeMs + 15_000
+  }
+}
+
 function isStalled(model: ModelState, queue: ModelQueue, previousMs: number, countersOf: CountersOf): boolean {
   const { published, settled } = countersOf(queue.name)
   const due = Math.min(model.messages.filter((each) => each.queue === queue).length, published - settled)
+  const ms = Math.max(previousMs, backlogs.get(queue)?.ms ?? previousMs)
   if (due <= 0 || settled >= (backlogs.get(queue)?.end ?? 0)) backlogs.delete(queue)
-  return due > 0 && model.timeMs - backlogs.getOrInsert(queue, { ms: previousMs, end: settled + due }).ms >= 5000
+  return due > 0 && model.timeMs - backlogs.getOrInsert(queue, { ms, end: settled + due }).ms >= 5000
 }

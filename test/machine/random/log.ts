@@ -317,6 +317,7 @@ export const nodeRows: NodeRows = {
     )
   },
   nodeStarted: (model, random) => bootOf(model, random, 0.8),
+  nodeSilent: (model, random) => bootOf(model, random),
   nodeLost: (model, random) => bootOf(model, random),
   advertise: (model, random) => ({ protocol: 'kafka', address: random.oneOf('', 'h:1'), ...bootOf(model, random) }),
   memoryMeasured: (model, random) => {

@@ -213,6 +213,21 @@ describe("a customer's private queue", () => {
     expect([ended(4_000), ended(1_000)]).toEqual([[], ['customer sub=ann']])
   })
 
+  it('is not stalled while its node is silent, and has 20 seconds afterwards', () => {
+    const { ann, world, subscribe, notify, ended } = pages()
+    const { node, bootId } = [...world.machine.sessions.boots()][0]!
+    subscribe(ann, 'own.ann.a')
+    notify('own.ann.a', 10)
+    for (let round = 0; round < 10; round++) {
+      expect(ended(2_000)).toEqual([])
+      world.node({ type: 'nodeSilent', node, bootId })
+    }
+    expect(ended(19_000)).toEqual([])
+    world.node({ type: 'nodeSilent', node: 'other', bootId })
+    world.node({ type: 'nodeSilent', node, bootId: bootId + 1 })
+    expect(ended(1_000)).toEqual(['customer sub=ann'])
+  })
+
   it('ends if it is the largest of several stalled ones, which together hold over half', () => {
     const { ann, bob, world, subscribe, notify, ended } = pages()
     const joe = world.open({ user: 'customer sub=joe', isLocal: true })
