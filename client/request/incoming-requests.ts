@@ -11,10 +11,10 @@ import {
   FEEDBACK_MS,
   isAnswer,
   type NoReply,
+  RESPONDER_SILENCE_MS,
   type RelayedFeedbackItem,
   type ReplyItem,
   type RequestedItem,
-  STREAM_SILENCE_MS,
 } from '../../wire/frames/requests.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
@@ -315,7 +315,7 @@ export class IncomingRequests {
       if (dueMs <= nowMs && isQueued) this.#decline(request, BUSY)
       else if (dueMs <= nowMs) this.#cancel(request, timedOut)
       else {
-        if (stream && checksSilence && ++stream.silentChecks * FEEDBACK_MS > STREAM_SILENCE_MS)
+        if (stream && checksSilence && ++stream.silentChecks * FEEDBACK_MS > RESPONDER_SILENCE_MS)
           this.#cancel(request, callerLeft)
         nextMs = Math.min(nextMs, dueMs, stream ? this.#silenceCheckMs : dueMs)
       }

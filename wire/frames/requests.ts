@@ -13,8 +13,10 @@ export const WINDOW_CHUNKS = 1_024
 export const WINDOW_BYTES = 1024 * 1024
 /** The requester of a stream sends feedback at least this often, milliseconds. */
 export const FEEDBACK_MS = 1_000
-/** A stream ends when its requester has sent no feedback for this long, milliseconds. */
+/** A node gives up a stream whose feedback it has not heard, or could not pass on, for this long, milliseconds. */
 export const STREAM_SILENCE_MS = 15_000
+/** A responder waits longer for feedback, since either client may take 15 seconds just to notice that its node is silent. */
+export const RESPONDER_SILENCE_MS = 30_000
 
 /** A request from a client to its node. The requests of one event-loop turn share a frame. */
 export type RequestItem = readonly [

@@ -155,6 +155,19 @@ it("ends a customer's only stream if it is not read, and there are more callers 
   expect([failed(), started.slice(3)]).toEqual([['ann1'], ['eve1']])
 })
 
+it('keeps a stream without credit until its caller can have left a silent node', async () => {
+  let kept: AbortSignal | undefined
+  const { clock, ask } = await responder(undefined, ({ signal }) => {
+    kept = signal
+    return endless()
+  })
+  await ask('ann', 1, HOUR_MS, WINDOW_BYTES)
+  await clock.advance(29_000)
+  expect(kept!.aborted).toBe(false)
+  await clock.advance(3_000)
+  expect(kept!.aborted).toBe(true)
+})
+
 it('ends only one stream for one request, although the slot is freed late', async () => {
   const { clock, started, ask, failed } = await responder(8, async function* () {
     yield 'a row'

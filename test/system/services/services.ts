@@ -18,8 +18,8 @@ import type { ServiceActor } from './service-actor.ts'
 const SEEDS = { divisor: 18, remainders: [4, 6, 9], withLogins: 9 }
 const SERVICES = 3
 const CALLERS = 2
-/** A stream ends after 15 s without credit, and its handler may then take some seconds to return. */
-const ENDED_WITHIN_MS = 25_000
+/** A stream ends after 30 s without credit, and its handler may then take some seconds to return. */
+const ENDED_WITHIN_MS = 40_000
 const CHECK_EVERY_MS = 250
 
 /**
