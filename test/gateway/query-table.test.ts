@@ -13,7 +13,7 @@ describe('the query table', () => {
     const permissions = new QueryPermissions(sessionOn(new FakeSocket(), {}, { user }), new Machine())
     const isOpen = (what: string) => {
       try {
-        rowOf(what).permission({ name: 'other', consistent: false }, permissions)
+        rowOf(what).permission({ name: 'other', consistent: false, cursor: {} } as never, permissions)
         return true
       } catch (error) {
         expect(error).toMatchObject({ code: 'Forbidden' })
