@@ -1,6 +1,14 @@
 /** A limit on bytes that many connections share. It only counts: each user decides what happens while it is full. */
 import { nextTick } from './clock.ts'
 
+/**
+ * Lowers a limit to a quarter of a small heap. Use it for what clients can add faster than the memory alarm reacts.
+ * `heapBudgetBytes` is 0 if the size of the heap is unknown.
+ */
+export function withinHeap(bytesMax: number, heapBudgetBytes: number): number {
+  return Math.min(bytesMax, Math.floor(heapBudgetBytes / 4) || bytesMax)
+}
+
 export class MemoryBudget {
   readonly bytesMax: number
   readonly #waiters: (() => void)[] = []

@@ -6,7 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { socketIdentity } from '../../auth/identity.ts'
 import { every, systemClock } from '../../base/clock.ts'
-import { MemoryBudget } from '../../base/memory-budget.ts'
+import { MemoryBudget, withinHeap } from '../../base/memory-budget.ts'
 import { packageVersion } from '../../base/version.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { isRenewable } from '../shared/login.ts'
@@ -44,7 +44,7 @@ class AmqpHandler implements ProtocolHandler {
   readonly #connections = new Set<AmqpConnection>()
   readonly #serverProperties: Table
   readonly #openChannel: OpenChannel
-  readonly #waitingRequests = new MemoryBudget(NODE_REQUEST_BYTES_MAX)
+  readonly #waitingRequests: MemoryBudget
   /** Polling runs only while there are connections. */
   #stopPolling = () => {}
   #stopComparing = () => {}
@@ -52,6 +52,7 @@ class AmqpHandler implements ProtocolHandler {
   constructor(host: AdapterHost<AmqpOptions>) {
     const { access, auditOf, config, countRefused, publicFacts, viewOf, cluster } = host
     this.#host = host
+    this.#waitingRequests = new MemoryBudget(withinHeap(NODE_REQUEST_BYTES_MAX, config.heapBudgetBytes))
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
     const localReplies = new LocalReplies((principal, address) => {

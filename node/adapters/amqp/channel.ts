@@ -15,7 +15,6 @@ import { RequestQueues } from './mapping/request-names.ts'
 import type { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { type ConsumerServices, Consumers } from './methods/consumers.ts'
 import { Exchanges } from './methods/exchanges.ts'
-import type { LocalReplies } from './methods/local-replies.ts'
 import { Publisher } from './methods/publisher.ts'
 import { Queues } from './methods/queues.ts'
 import { ReplyAddress } from './methods/reply-address.ts'
@@ -27,9 +26,8 @@ type Publish = Methods['basic.publish']
 
 export interface ChannelServices
   extends ConsumerServices,
-    Pick<AdapterHost, 'auditOf' | 'config' | 'countRefused' | 'publicFacts'> {
+    Pick<AdapterHost, 'auditOf' | 'countRefused' | 'publicFacts'> {
   readonly unknown: UnknownArguments
-  readonly localReplies: LocalReplies
   /** The option `amqp.requests`. */
   readonly requestPatterns: readonly string[]
 }
@@ -80,7 +78,8 @@ export class Channel implements ReceivingChannel {
     this.#queues = new Queues(host, this.#raw, services, unknown, context.deletions, requestQueues)
     this.#exchanges = new Exchanges(host, this.#raw, publicFacts, auditOf)
     this.#consumers = new Consumers(context, this.#raw, services, number, this.#replies, requestQueues)
-    this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies)
+    const mayWrite = (queue: string) => services.viewOf(this.#raw.session).may('write', queue)
+    this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies, mayWrite)
     const parts = { publisher: this.#publisher, consumers: this.#consumers, replyAddress: this.#replies, requestQueues }
     this.#unstored = new UnstoredPublishes(context, this.#raw, services.replyStreams, parts)
   }

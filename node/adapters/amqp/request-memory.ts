@@ -4,17 +4,18 @@
  */
 import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { Clock } from '../shared/adapter.ts'
+import type { Content } from './codec/types.ts'
+import type { FrameStream } from './frame-stream.ts'
 
 export const NODE_REQUEST_BYTES_MAX = 256 * 1024 * 1024
 /** Reading pauses while more bytes of a connection's chunks than this wait for their callers, until half are left. */
 const CHUNK_BYTES_MAX = 16 * 1024 * 1024
 /** A pause delays all other requests of the connection. If there are any, a stream fails after this many milliseconds. */
 const PAUSE_MS_MAX = 5_000
+/** The typical size of a delivery's frames without its properties and its body. */
+const DELIVER_BYTES = 128
 
-interface Pausable {
-  pause(reason: string): void
-  resume(reason: string): void
-}
+type ClientSocket = Pick<FrameStream, 'pause' | 'resume' | 'pushed' | 'terminate'>
 
 export interface ChunkHolder {
   /** Fails the stream, and drops its waiting chunks. */
@@ -26,17 +27,21 @@ export class RequestMemory {
   openRequests = 0
   readonly #budget: MemoryBudget
   readonly #clock: Clock
-  readonly #socket: Pausable
+  readonly #socket: ClientSocket
   readonly #chunkBytesOf = new Map<ChunkHolder, number>()
   #bytes = 0
   #chunkBytes = 0
   /** Set while reading is paused. */
   #cancelTimer: (() => void) | undefined
 
-  constructor(budget: MemoryBudget, clock: Clock, socket: Pausable) {
+  constructor(budget: MemoryBudget, clock: Clock, socket: ClientSocket) {
     this.#budget = budget
     this.#clock = clock
     this.#socket = socket
+  }
+
+  get bytes(): number {
+    return this.#bytes
   }
 
   fits(bytes: number): boolean {
@@ -46,6 +51,18 @@ export class RequestMemory {
   add(bytes: number): void {
     this.#bytes += bytes
     this.#budget.add(bytes)
+  }
+
+  /**
+   * Call it after sending a request or a reply, which cannot wait for a client that does not read. If the node's send
+   * budget cannot hold them, the client is disconnected, and `dropped` is called.
+   */
+  sent({ properties, body }: Content, dropped: (reason: string) => void): void {
+    const drop = (reason: string) => {
+      this.#socket.terminate()
+      dropped(reason)
+    }
+    this.#socket.pushed(DELIVER_BYTES + properties.length + body.length, drop, body)
   }
 
   /** Counts chunks that this connection has published, and that wait for a stream's window. A negative number frees. */

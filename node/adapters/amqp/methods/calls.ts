@@ -13,6 +13,10 @@ import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 
 /** The timeout of a request without `expiration`, milliseconds. */
 const TIMEOUT_MS = 30_000
+/** The estimated heap of an open call, with the errors that end it. The node bounds the messages by itself. */
+const CALL_BYTES = 4 * 1024
+/** A connection may hold this much although the budget is full, so that streams that stall do not stop its calls. */
+const ASSURED_BYTES = 64 * CALL_BYTES
 /** It is no type of JSON, since Spring's converters would make an empty answer of the error. */
 const ERROR_CONTENT_TYPE = 'application/x-meshmq-error'
 
@@ -46,14 +50,23 @@ export class Calls {
     const queue = replyTo === REPLY_TO ? this.#address.address! : replyTo
     return () => {
       this.#closing ??= new AbortController()
-      const replying = this.#raw.request(topic, bytes, attributes?.ttlMs || TIMEOUT_MS, this.#closing.signal)
-      void this.#answer(replying, queue, correlationId)
+      void this.#answer(this.#call(topic, bytes, attributes?.ttlMs || TIMEOUT_MS), queue, correlationId)
     }
   }
 
   /** Cancels the calls that wait for their replies. */
   close(): void {
     this.#closing?.abort()
+  }
+
+  #call(topic: string, message: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+    const memory = this.#context.requestMemory
+    if (memory.bytes >= ASSURED_BYTES && !memory.fits(CALL_BYTES)) {
+      const text = `request to '${topic}': too many calls over AMQP are open on this node`
+      return Promise.reject(new MeshError('Overloaded', text, { outcome: 'not-applied' }))
+    }
+    memory.add(CALL_BYTES)
+    return this.#raw.request(topic, message, timeoutMs, this.#closing!.signal).finally(() => memory.add(-CALL_BYTES))
   }
 
   async #answer(replying: Promise<Uint8Array>, queue: string, correlationId: string | undefined): Promise<void> {

@@ -27,6 +27,7 @@ import type { RequestQueues } from '../mapping/request-names.ts'
 import { readStreamConsumer } from '../mapping/stream-arguments.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
 import { JobReports } from './job-reports.ts'
+import type { LocalReplies } from './local-replies.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 import type { ReplyStream } from './reply-stream.ts'
@@ -66,7 +67,8 @@ interface DeliverySettings {
   readonly ackTimeoutMs: number
 }
 
-export interface ConsumerServices extends Pick<AdapterHost, 'viewOf' | 'cluster'> {
+export interface ConsumerServices extends Pick<AdapterHost, 'viewOf' | 'cluster' | 'config'> {
+  readonly localReplies: LocalReplies
   readonly streamBuffers: StreamBuffers
   readonly pendingWrites: PendingWrites
   readonly replyStreams: ReplyStreams
@@ -88,7 +90,11 @@ export class Consumers {
   readonly #replyStreams = new Set<ReplyStream>()
   /** The tag of a consumer without acknowledgements, by the full name of its queue. */
   readonly #noAckTags = new Map<string, string>()
+  /** By consumer tag, the function that stops offering that consumer the replies that cannot be stored. */
+  readonly #stopReplies = new Map<string, () => void>()
   readonly #ackTimeouts: AckTimeouts<OpenDelivery>
+  /** The number of such replies that are not settled. */
+  #unsettledReplies = 0
   /** The prefetch for new consumers. 0 means no limit. */
   #prefetch = 0
   #lastTag = 0
@@ -163,6 +169,8 @@ export class Consumers {
     this.#consumers.set(consumerTag, consumer)
     if (noAck) this.#noAckTags.set(name, consumerTag)
     if (queue === REPLY_TO) this.#receiveLocalReplies(consumerTag, source)
+    // A worker would report on a reply as on a job, and only the cluster knows which consumer is the active one.
+    else if (!settings.results && !settings.singleActive) this.#receiveUnstorableReplies(deliverySettings, source)
     return { name: 'basic.consume-ok', consumerTag }
   }
 
@@ -226,6 +234,7 @@ export class Consumers {
   async close(): Promise<void> {
     this.#ackTimeouts.stop()
     this.#replies.close()
+    for (const stop of this.#stopReplies.values()) stop()
     for (const consumer of this.#streamConsumers.values()) consumer.close()
     this.#streamConsumers.clear()
     for (const consumer of this.#requestConsumers.values()) consumer.cancel()
@@ -291,7 +300,12 @@ export class Consumers {
       routingKey,
     } as const
     this.#context.send(method, content)
+    this.#context.requestMemory.sent(content, this.#dropped)
     return deliveryTag
+  }
+
+  readonly #dropped = (reason: string): void => {
+    this.#services.config.logger.warn('an AMQP client was disconnected', { user: this.#context.user, reason })
   }
 
   async #consumeStream(
@@ -430,7 +444,22 @@ export class Consumers {
     const queue = this.#consumers.get(consumerTag)?.queue
     if (this.#replies.isQueue(queue)) this.#replies.close()
     if (queue !== undefined && this.#noAckTags.get(queue) === consumerTag) this.#noAckTags.delete(queue)
+    this.#stopReplies.get(consumerTag)?.()
+    this.#stopReplies.delete(consumerTag)
     return this.#consumers.delete(consumerTag)
+  }
+
+  /** Such a reply can neither wait for the consumer's prefetch nor be requeued. */
+  #receiveUnstorableReplies({ consumerTag, noAck, queue, ackTimeoutMs }: DeliverySettings, routingKey: string): void {
+    const stop = this.#services.localReplies.registerConsumer(queue, (reply) => {
+      if (this.#context.isClosing || this.#unsettledReplies >= limits.consumerPrefetchMax) return false
+      const deliveryTag = this.#deliverUnstored(consumerTag, routingKey, reply)
+      if (noAck) return true
+      this.#unsettledReplies++
+      this.#track(deliveryTag, new RequestDelivery(() => this.#unsettledReplies--), ackTimeoutMs)
+      return true
+    })
+    this.#stopReplies.set(consumerTag, stop)
   }
 
   #receiveLocalReplies(consumerTag: string, address: string): void {

@@ -57,6 +57,7 @@ export class Publisher {
   readonly #publicFacts: PublicFacts
   readonly #replies: ReplyAddress
   readonly #localReplies: LocalReplies
+  readonly #mayWrite: (queue: string) => boolean
   #confirms: Confirms | undefined
   /**
    * The exchanges that have accepted a message from this channel. The value is true if routing needs the message's
@@ -72,7 +73,9 @@ export class Publisher {
     publicFacts: PublicFacts,
     replies: ReplyAddress,
     localReplies: LocalReplies,
+    mayWrite: (queue: string) => boolean,
   ) {
+    this.#mayWrite = mayWrite
     this.#publicFacts = publicFacts
     this.#context = context
     this.#raw = raw
@@ -133,11 +136,17 @@ export class Publisher {
     return { method, content, forwarded: content, keys: [queue], properties, bytes, attributes: undefined }
   }
 
-  /** Like `send`, without a confirm. A reply that cannot be stored now is lost, and its caller times out. */
+  /**
+   * Like `send`, without a confirm. While the disks or the memory are full, a consumer on this node gets the reply
+   * directly. Any other reply that cannot be stored now is lost, and its caller times out.
+   */
   async sendReply(publication: Publication): Promise<void> {
     if (this.#replyLocally(publication)) return
     await this.#store(publication, false).catch((error: unknown) => {
       if (!isTemporary(error)) throw publishError(this.#context.host, error, '')
+      const queue = this.#context.host.fullName(publication.method.routingKey)
+      if (error.code === 'DiskFull' && this.#mayWrite(queue))
+        this.#localReplies.passToConsumer(queue, publication.forwarded)
     })
   }
 
