@@ -24,9 +24,10 @@ import {
 } from './admin/index.ts'
 import { fetchDocument } from './auth/fetch-document.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
+import { withinHeap } from './base/memory-budget.ts'
 import { stoppedError } from './base/stopped.ts'
 import { S3Client } from './bucket/s3/client.ts'
-import { HttpCalls } from './calls/http-calls.ts'
+import { HttpCalls, OPEN_BYTES_MAX } from './calls/http-calls.ts'
 import { readCheckpoint } from './checkpointing/read-checkpoint.ts'
 import { formatHostPort, type HostPort } from './config/address.ts'
 import { foundersOf, type NodeConfig, parseNodeOptions } from './config/config.ts'
@@ -307,6 +308,7 @@ export class Node {
       access: this.#core.access,
       clock: systemClock,
       sendBudget: this.#core.gateway.sendBudget,
+      openBytesMax: withinHeap(OPEN_BYTES_MAX, config.heapBudgetBytes),
       actAs: (...call) => this.#httpClients.actAs(...call),
       countRefused: (code) => this.#core.gateway.traffic.countRefused(code, 1),
     })

@@ -14,7 +14,7 @@ import { requestRoute } from './request.ts'
 import { checkParameters, type Route } from './route.ts'
 
 /** The memory of all open calls on a node. One identity gets at most half of what the others leave. */
-const OPEN_BYTES_MAX = 256 * 1024 * 1024
+export const OPEN_BYTES_MAX = 256 * 1024 * 1024
 /** What an open call counts besides its headers and its body. */
 const CALL_BYTES = 16 * 1024
 /** How long a stopping node waits for its calls to reach the cluster, and later for their responses to be read. */
