@@ -10,10 +10,12 @@ import { nameOf } from './principals.ts'
 import { deleteQueue, endConsumer } from './queues.ts'
 import { attachedAs, excessOf } from './quotas.ts'
 import { expire, requeue } from './settlement.ts'
-import { excuseBacklogs } from './slow-consumers.ts'
-import type { ModelSession, ModelState } from './state.ts'
+import type { ModelQueue, ModelSession, ModelState } from './state.ts'
 
 type NodeFrame = Extract<TestFrame, { kind: 'node' }>['command']
+
+/** The backlogs of customers' private queues, which slow-consumers.ts notes. */
+export const backlogs = new WeakMap<ModelQueue, { ms: number; end: number }>()
 
 export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
   switch (command.type) {
@@ -77,6 +79,13 @@ export function applyNodeCommand(model: ModelState, command: NodeFrame): void {
     }
     case 'advance':
       return
+  }
+}
+
+function excuseBacklogs(model: ModelState, node: string, bootId: number): void {
+  for (const queue of model.queues) {
+    const [backlog, to] = [backlogs.get(queue), queue.owner?.to]
+    if (backlog !== undefined && to?.node === node && to.bootId === bootId) backlog.ms = model.timeMs + 15_000
   }
 }
 

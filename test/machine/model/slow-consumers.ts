@@ -3,13 +3,11 @@
 import { sumOf } from './capacity.ts'
 import { CUSTOMERS, isCustomer } from './principals.ts'
 import { isOf, roomOf } from './quotas.ts'
-import { close } from './sessions.ts'
+import { backlogs, close } from './sessions.ts'
 import type { ModelQueue, ModelSession, ModelState } from './state.ts'
 
 /** The model does not count these, and takes them from the machine as they were after the last entry. */
 export type CountersOf = (queue: string) => { readonly published: number; readonly settled: number }
-
-const backlogs = new WeakMap<ModelQueue, { ms: number; end: number }>()
 
 export function endSlowConsumers(model: ModelState, previousMs: number, countersOf: CountersOf): void {
   if (model.machineVersion < 11 || Math.floor(previousMs / 1000) === Math.floor(model.timeMs / 1000)) return
@@ -36,13 +34,6 @@ export function endSlowConsumers(model: ModelState, previousMs: number, counters
     }
   }
   for (const session of ended) close(model, session, 'slowConsumer')
-}
-
-export function excuseBacklogs(model: ModelState, node: string, bootId: number): void {
-  for (const queue of model.queues) {
-    const [backlog, to] = [backlogs.get(queue), queue.owner?.to]
-    if (backlog !== undefined && to?.node === node && to.bootId === bootId) backlog.ms = model.timeMs + 15_000
-  }
 }
 
 function isStalled(model: ModelState, queue: ModelQueue, previousMs: number, countersOf: CountersOf): boolean {
