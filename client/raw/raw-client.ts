@@ -85,7 +85,7 @@ export class RawClient {
     topic: string,
     message: Uint8Array,
     timeoutMs: number,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
     caller?: string,
   ): Promise<Uint8Array> {
     const request = prepare(topic, message, timeoutMs, signal, caller)
@@ -240,7 +240,7 @@ function prepare(
   topic: string,
   message: Uint8Array,
   givenMs: number,
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
   caller?: string,
 ): PreparedRequest {
   checkTopic(topic)

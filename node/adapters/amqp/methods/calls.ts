@@ -9,7 +9,7 @@ import { editProperties, writeProperties } from '../codec/properties.ts'
 import type { Content } from '../codec/types.ts'
 import { contentOf } from '../mapping/message.ts'
 import type { Publication } from './publisher.ts'
-import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
+import { isReplyAddress, REPLY_TO, type ReplyAddress } from './reply-address.ts'
 
 /** The timeout of a request without `expiration`, milliseconds. */
 const TIMEOUT_MS = 30_000
@@ -50,23 +50,24 @@ export class Calls {
     const queue = replyTo === REPLY_TO ? this.#address.address! : replyTo
     return () => {
       this.#closing ??= new AbortController()
-      void this.#answer(this.#call(topic, bytes, attributes?.ttlMs || TIMEOUT_MS), queue, correlationId)
+      const signal = replyTo === REPLY_TO ? this.#closing.signal : undefined
+      void this.#answer(this.#call(topic, bytes, attributes?.ttlMs || TIMEOUT_MS, signal), queue, correlationId)
     }
   }
 
-  /** Cancels the calls that wait for their replies. */
+  /** Cancels the calls with direct reply-to. Another channel may consume a real queue, so the other calls go on. */
   close(): void {
     this.#closing?.abort()
   }
 
-  #call(topic: string, message: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  #call(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
     const memory = this.#context.requestMemory
     if (memory.bytes >= ASSURED_BYTES && !memory.fits(CALL_BYTES)) {
       const text = `request to '${topic}': too many calls over AMQP are open on this node`
       return Promise.reject(new MeshError('Overloaded', text, { outcome: 'not-applied' }))
     }
     memory.add(CALL_BYTES)
-    return this.#raw.request(topic, message, timeoutMs, this.#closing!.signal).finally(() => memory.add(-CALL_BYTES))
+    return this.#raw.request(topic, message, timeoutMs, signal).finally(() => memory.add(-CALL_BYTES))
   }
 
   async #answer(replying: Promise<Uint8Array>, queue: string, correlationId: string | undefined): Promise<void> {
@@ -76,7 +77,8 @@ export class Calls {
     } catch (error) {
       reply = errorReply(error as MeshError, correlationId)
     }
-    if (this.#closing!.signal.aborted || this.#routes.deliver(queue, reply)) return
+    const isClosed = this.#closing!.signal.aborted
+    if (isClosed ? !this.#context.isConnected || isReplyAddress(queue) : this.#routes.deliver(queue, reply)) return
     const memory = this.#context.requestMemory
     if (!memory.fits(sizeOf(reply))) {
       const text = 'the reply was dropped, since too many others wait to be stored'
