@@ -5,7 +5,6 @@
 import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { Content } from './codec/types.ts'
-import type { FrameStream } from './frame-stream.ts'
 
 export const NODE_REQUEST_BYTES_MAX = 256 * 1024 * 1024
 /** Reading pauses while more bytes of a connection's chunks than this wait for their callers, until half are left. */
@@ -15,7 +14,12 @@ const PAUSE_MS_MAX = 5_000
 /** The typical size of a delivery's frames without its properties and its body. */
 const DELIVER_BYTES = 128
 
-type ClientSocket = Pick<FrameStream, 'pause' | 'resume' | 'pushed' | 'terminate'>
+interface ClientSocket {
+  pause(reason: string): void
+  resume(reason: string): void
+  pushed(bytes: number, drop: (reason: string) => void, payload: Uint8Array): void
+  terminate(): void
+}
 
 export interface ChunkHolder {
   /** Fails the stream, and drops its waiting chunks. */
