@@ -125,7 +125,7 @@ async function contents() {
     /^deploy\/(Dockerfile.*|.*\.(yaml|json|tpl|cfg|service|timer))$/,
     /^monitoring\/.*\.(yml|json)$/,
     /^(docs|bench|jepsen-lite)\/(?!internals\/).*\.(md|png|svg)$/,
-    /^docs\/reference\/definitions\.schema\.json$/,
+    /^docs\/(reference\/definitions\.schema|openapi)\.json$/,
     /^examples\/(README\.md|.*\.ts|(chaos|shop)\/.*\.(js|html)|outbox\/(README\.md|schema\.sql)|nestjs\/(package\.json|tsconfig\.json|README\.md))$/,
     /^((README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/,
   ]
@@ -306,7 +306,9 @@ function checkMixedTypes() {
   expect(names.includes('Client'), 'the exported types were not found')
   // These need a type argument.
   const types = names.map((name) =>
-    ['BodyFor', 'CheckedFlowJob', 'Exactly', 'ProblemList', 'SchemaResult'].includes(name) ? `${name}<string>` : name,
+    ['BodyFor', 'CheckedFlowJob', 'ErrorSchemas', 'Exactly', 'ProblemList', 'SchemaResult'].includes(name)
+      ? `${name}<string>`
+      : name,
   )
   const lines = [
     "import type * as full from 'meshmq'",
