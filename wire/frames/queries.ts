@@ -47,7 +47,7 @@ export interface QueryTypes {
   queue: [NoFields, QueueStats]
   queues: [Paging, Listing<QueueStats>]
   /** Lists one page of queues. If the request has a `name`, only that queue is listed. */
-  queuePage: [SortedPaging, QueuePage]
+  queuePage: [SortedPaging & { readonly prefix?: string }, QueuePage]
   /** The history of the message rates and counts of the queue `name`, or without a `name` of the whole cluster. */
   history: [NoFields, readonly HistoryRow[]]
   consumers: [Max, QueueConsumer[]]
@@ -127,7 +127,7 @@ export interface QueryTypes {
   // Queries about the cluster and its users.
   cluster: [NoFields, ClusterStatus]
   nodes: [NoFields, NodeResources[]]
-  connections: [SortedPaging, ConnectionPage]
+  connections: [SortedPaging & { readonly throttled?: boolean }, ConnectionPage]
   /** Closes a client's connection. `name` is the number of its session. */
   closeConnection: [NoFields, true]
   /** `stalledMs` is the time without progress after which a queue or group is stalled. */
@@ -398,6 +398,8 @@ export interface HistoryRow extends QueueRates {
   readonly deadLettered: number
   /** Ready messages in the queue, or in all queues. */
   readonly ready: number
+  /** How many of the ready messages are dead letters. Absent if there are none. */
+  readonly deadLetters?: number
   /** Messages in flight in the queue, or in all queues. */
   readonly unsettled: number
   /** Delayed messages in the queue, or in all queues. */
@@ -746,6 +748,8 @@ export interface QueuePage {
   readonly queues: readonly QueueRow[]
   /** The messages in the queues on all pages. Absent if no queue matches. */
   readonly messages?: Readonly<Record<'ready' | 'unsettled' | 'delayed' | 'blocked', number>>
+  /** How many of those ready messages are dead letters. Absent if there are none. */
+  readonly deadLetters?: number
 }
 
 /** A client that is connected to any node of the cluster. */

@@ -58,7 +58,7 @@ export const queueQueries = {
     answer: (query, { machine, permissions }) => listOf(queueRows(machine, permissions, query.after), query),
   },
   queuePage: {
-    parse: sortedPaging,
+    parse: { ...sortedPaging, prefix: text },
     permission: filteredListing,
     audit: 'none',
     isSerial: true,
