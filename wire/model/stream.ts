@@ -156,7 +156,7 @@ export interface GroupStart {
 export interface GroupStats {
   /** The name of the stream. */
   readonly stream: string
-  /** The group's creator, who needs the permission `read` for the stream to use the group. Since machine version 7. */
+  /** The group's creator, who needs the permission `read` for the stream to use the group. */
   readonly reader?: string
   /** The patterns of the topics that the group receives, sorted. Empty if it receives all topics. */
   readonly match: readonly string[]
