@@ -12,6 +12,7 @@
 import type { Clock } from '../../raft/index.ts'
 import { pause } from './clock.ts'
 import { MemoryBudget } from './memory-budget.ts'
+import { WriteScheduler } from './write-scheduler.ts'
 
 /** The budget has room for this many full send buffers, and at least for the default size of these. */
 const CLIENT_BUFFERS = 8
@@ -58,6 +59,8 @@ const sharedBytesOf = (payload?: Uint8Array) => Math.max(0, (payload?.length ?? 
 export class SendBudget extends MemoryBudget {
   /** The number of listeners that were disconnected. */
   dropped = 0
+  /** The budget for the work of writing, which the same clients share. */
+  readonly writes: WriteScheduler
   readonly #clock: Clock
   readonly #listeners = new Map<SendShare, Listener>()
   /** The number of references to each shared payload. */
@@ -69,6 +72,7 @@ export class SendBudget extends MemoryBudget {
   constructor(clock: Clock, clientBufferBytesMax = 0) {
     super(Math.max(BYTES_MIN, CLIENT_BUFFERS * clientBufferBytesMax))
     this.#clock = clock
+    this.writes = new WriteScheduler(clock)
   }
 
   /** The unsent bytes above which a client's output must wait, given the limit that usually applies to it. */

@@ -7,11 +7,12 @@
  * So do those of the client's subscriptions on one queue, which share their handlers. Other consumers do not block each
  * other: they are served round robin, one frame each, and a consumer is skipped while its next body is read from disk.
  *
+ * The pump also waits while the node has written enough for one event-loop turn (write-scheduler.ts).
  * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
 
 import type { Clock } from '../../raft/index.ts'
-import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
+import { type ByteParts, lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { Deque } from '../../wire/collections/deque.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
@@ -19,6 +20,7 @@ import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame, type RemovedNotice } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import type { SendBudget } from '../base/send-budget.ts'
+import { STEP_BYTES, WRITE_BYTES } from '../base/write-scheduler.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
 import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
@@ -27,6 +29,9 @@ import { deadLetterInfo, recordBytes, withDeadLetterRecords } from './dead-lette
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
+
+/** An adapter decodes each delivery and encodes it again. That work counts like sending this many bytes. */
+const CONVERSION_BYTES = 2 * 1024
 
 export interface PumpOptions {
   readonly group: number
@@ -102,6 +107,7 @@ export class DeliveryPump {
   readonly #lostErrors = new Set<number>()
 
   #largestFrameBytes = 0
+  #awaitsRoom = false
 
   constructor(
     socket: FrameSocket,
@@ -179,11 +185,21 @@ export class DeliveryPump {
 
   #pump(): void {
     const { bufferBytesMax, sendBudget } = this.#options
-    while (this.#socket.open && this.#socket.bufferedBytes <= sendBudget.limit(bufferBytesMax)) {
-      const outbox = this.#ready.shift()
-      if (outbox === undefined) return
+    const socket = this.#socket
+    while (this.#ready.length > 0 && socket.open && socket.bufferedBytes <= sendBudget.limit(bufferBytesMax)) {
+      if (!sendBudget.writes.hasRoom) return this.#awaitRoom()
+      const outbox = this.#ready.shift()!
       if (this.#sendSome(outbox, outbox.effects[0]!)) this.#passTurn(outbox)
     }
+  }
+
+  #awaitRoom(): void {
+    if (this.#awaitsRoom) return
+    this.#awaitsRoom = true
+    this.#options.sendBudget.writes.whenRoom(() => {
+      this.#awaitsRoom = false
+      this.#pump()
+    })
   }
 
   /** Sends one frame. Returns false if the body of the first delivery has to be fetched. */
@@ -229,9 +245,8 @@ export class DeliveryPump {
         bindings.queues.keepsResults(effect),
         this.#options.clock.now() - outbox.assignedMs[0]!,
       )
-      this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
-      sendParts(this.#socket, frame)
-      this.#onSent()
+      sendBudget.writes.spend(deliveries.length * STEP_BYTES)
+      this.#send(frame, deliveries.length)
     } else if (isCut) {
       // Skip this delivery. Compaction has removed the message from its log entry, so it was settled or expired.
       row++
@@ -241,6 +256,15 @@ export class DeliveryPump {
     }
     this.#passed(outbox, row)
     return true
+  }
+
+  #send(frame: ByteParts, count: number): void {
+    const bytes = lengthOfParts(frame)
+    const conversions = this.#socket.protocol === undefined ? 0 : count
+    this.#largestFrameBytes = Math.max(this.#largestFrameBytes, bytes)
+    this.#options.sendBudget.writes.spend(WRITE_BYTES + bytes + conversions * CONVERSION_BYTES)
+    sendParts(this.#socket, frame)
+    this.#onSent()
   }
 
   #await(outbox: Outbox, effect: Deliver, row: number): void {

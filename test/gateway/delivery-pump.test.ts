@@ -129,6 +129,19 @@ describe('the delivery pump', () => {
     expect(socket.deliveries).toEqual(Array.from({ length: 30 }, (_, i) => [i + 1, i + 1]))
   })
 
+  it('sends to a thousand clients over several turns, and to each in order', () => {
+    const deferred: (() => void)[] = []
+    const sendBudget = new SendBudget({ ...systemClock, defer: (callback) => void deferred.push(callback) })
+    const sockets = Array.from({ length: 1_000 }, () => new SlowSocket())
+    const options = { ...pumpOf(new SlowSocket(), [1, 11]).options, sendBudget }
+    const pumps = sockets.map((socket) => new DeliveryPump(socket, options))
+    for (const index of [1, 11]) for (const pump of pumps) pump.push(deliver(index, index))
+    expect(sockets.filter(({ sent }) => sent.length > 0).length).toBeLessThanOrEqual(512)
+    while (deferred.length > 0) deferred.shift()!()
+    for (const { deliveries } of sockets)
+      expect(deliveries).toEqual(Array.from({ length: 20 }, (_, i) => [i + 1, i + 1]))
+  })
+
   it('tells the client how long a delivery has waited, in a replica that lags and behind a full socket', () => {
     const socket = new SlowSocket()
     const { pump, options } = pumpOf(socket, [1, 11], 200)

@@ -10,6 +10,7 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { rowBytes, splitIntoFrames } from '../../../wire/frames/split.ts'
 import { decode, encode } from '../../../wire/values/msgpack.ts'
+import type { SendBudget } from '../../base/send-budget.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Mesh } from '../../peers/mesh.ts'
 import { type BroadcastListener, type ListenerKind, Listeners } from './listeners.ts'
@@ -63,6 +64,7 @@ interface Call {
 
 export interface BroadcastsOptions {
   readonly clock: Clock
+  readonly sendBudget?: SendBudget
   /**
    * How long a broadcast or a count of listeners waits for the replies of other nodes. After a node has missed this
    * deadline, nothing waits for it until it has replied again.
