@@ -166,6 +166,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.gateway = this.#makeGateway()
     this.broadcasts = new Broadcasts({
       clock: options.clock,
+      sendBudget: this.gateway.sendBudget,
       peerTimeoutMs: peerTimeoutOf(config),
       boot: this.#boot,
       mesh: options.mesh,
