@@ -23,7 +23,7 @@ export const clusterQueries = {
     answer: (_, { node }) => node.members.resources(),
   },
   connections: {
-    parse: sortedPaging,
+    parse: { ...sortedPaging, throttled: flag },
     permission: needs('observe'),
     isCheckedOnce: true,
     audit: 'none',
