@@ -18,8 +18,10 @@ const RETURN_SECONDS_MAX = 30
 const IN_FLIGHT = 100
 /** Nodes send their heartbeats at this interval, so each run includes one round of them. */
 const RUN_MS = 5_000
-/** An idle reader of one key polls every 27.5 s, so this time includes two polls of each, and eleven heartbeats. */
-const IDLE_RUN_MS = 55_000
+/** An idle reader of one key polls every 27.5 s, so this time includes one poll of each. */
+const IDLE_RUN_MS = 27_500
+/** A reader's first poll is short, and the nodes then still compile code and collect garbage. */
+const IDLE_WARM_UP_MS = 10_000
 
 const FIGURES = ['memory', 'cpu', 'idle', 'return', 'keys']
 
@@ -81,25 +83,26 @@ async function measureSubscribers(): Promise<void> {
   await many.stop()
 }
 
-/** Both clusters have the keys and the connections, and are measured at the same time. The first run is a warm-up. */
+/** Both clusters have the keys and the connections, and are measured at the same time. */
 async function measureKeys(): Promise<void> {
   const [bare, following] = [await openShop(), await openShop(split(flags.profile))]
-  for (const shop of [bare, following]) await shop.addKeys(keys)
+  await Promise.all([bare, following].map((shop) => shop.addKeys(keys)))
   await measureMemory(bare, 'none')
   await measureMemory(following, 'follow')
   const runs: [number[], number[]] = [[], []]
-  for (let round = 0; round <= reps; round++) {
+  await sleep(IDLE_WARM_UP_MS)
+  for (let round = 0; round < reps; round++) {
     const meters = [bare, following].map((shop) => meterThreads(shop.cluster.pids))
     await sleep(IDLE_RUN_MS)
-    if (round > 0) for (const [i, cpu] of meters.entries()) runs[i]!.push((cpu().total / IDLE_RUN_MS) * 1e6)
+    for (const [i, cpu] of meters.entries()) runs[i]!.push((cpu().total / IDLE_RUN_MS) * 1e6)
   }
-  // The figure counts only if the readers were alive.
-  await Promise.all(Array.from({ length: count }, () => following.notify()))
-  await following.delivered()
   const header = ["The idle nodes' CPU time, ms per second", 'Only connected', `Following a key of ${keys}`, 'Ratio']
   const ratio = judged(median(runs[1]) / median(runs[0]), CPU_RATIO_MAX)
   const row = [`${count} pages`, ...runs.map((each) => formatRuns(each)), ratio]
   console.log([header, header.map(() => '---'), row].map(tableLine).join(''))
+  await bare.stop()
+  // This also shows that the readers were alive.
+  console.log(`Seconds until each page has one notice of a burst: ${formatFigure(await secondsOfBurst(following))}`)
 }
 
 async function measureMemory(shop: Shop, activity: Activity = 'subscribe'): Promise<void> {
@@ -144,13 +147,18 @@ async function measureIdle(shop: Shop): Promise<void> {
 
 async function measureReturn(shop: Shop): Promise<void> {
   await shop.killLeader()
-  const seconds = await secondsOf(async () => {
-    await Promise.all(Array.from({ length: count }, () => shop.notify()))
-    await shop.delivered()
-  })
+  const seconds = await secondsOfBurst(shop)
   console.log(
     `Seconds from the kill of the leader until each customer has a new message: ${judged(seconds, RETURN_SECONDS_MAX)}`,
   )
+}
+
+/** Publishes one message for each customer at once, and waits until all have arrived. */
+function secondsOfBurst(shop: Shop): Promise<number> {
+  return secondsOf(async () => {
+    await Promise.all(Array.from({ length: count }, () => shop.notify()))
+    await shop.delivered()
+  })
 }
 
 async function secondsOf(run: () => Promise<void>): Promise<number> {

@@ -30,6 +30,7 @@ import { isSkippedWhole, readDecoded } from '../../streams/decoded-read.ts'
 import { PartitionWatch, type StreamListener } from '../../streams/partition-watch.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
+import { MESSAGE_BYTES, READ_BYTES, ReadTurns } from './read-turns.ts'
 import { residentMessageOf, valueTooLargeError } from './resident-values.ts'
 
 /** The most bytes and messages in one answer to a read of a stream. A larger message gets an answer of its own. */
@@ -50,6 +51,8 @@ const SPARSE_FACTOR = 32
 const RANGES_PER_READ = 1_024
 /** The delay before a failed read from the bucket is retried. It applies to readers that do not wait for downloads. */
 const BUCKET_RETRY_MS = 500
+/** Pinned messages are read without the name of their stream, so these reads take their turns as one stream. */
+const PINNED = ''
 const NO_BYTES = new Uint8Array(0)
 
 export interface PartitionReaderOptions {
@@ -81,13 +84,16 @@ export interface AcceptedLoss {
 }
 
 export class PartitionReader {
+  readonly turns: ReadTurns
   readonly #options: PartitionReaderOptions
   /** The pending reads of log entries from disk or from a peer, by log index, so that repeated queries share them. */
   readonly #entries = new Map<number, Promise<Entry | undefined>>()
   readonly #watch = new PartitionWatch(() => this.#options.replica.machine.streams)
+  #messageReader: MessageReader | undefined
 
   constructor(options: PartitionReaderOptions) {
     this.#options = options
+    this.turns = new ReadTurns(options.clock)
   }
 
   /**
@@ -147,10 +153,13 @@ export class PartitionReader {
     bytesMax = PAGE_BYTES_MAX,
     codecs?: readonly number[],
   ): Promise<PartitionPage & Pick<Bodies, 'record'> & { readonly plan: Made }> {
+    const turn = this.turns.wait(stream)
+    if (turn !== undefined) await turn
+    this.turns.spend(READ_BYTES)
     const plan = makePlan()
     const { missing, isLost, ...page } = await (plan.sealed
       ? this.#sealed(plan.sealed, bytesMax, codecs)
-      : this.#logged(plan.ranges, codecs, bytesMax))
+      : this.#logged(stream, plan.ranges, codecs, bytesMax))
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
     // The first message was not where the plan said. It may have been sealed or removed during the read, so plan again,
     // and retry if the new plan begins elsewhere.
@@ -178,7 +187,9 @@ export class PartitionReader {
     const messages: Uint8Array[] = []
     const left = ranges.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
     for (let first = 0; first < left.length;) {
-      const page = await this.#logged(left.slice(first, first + RANGES_PER_READ))
+      const turn = this.turns.wait(PINNED)
+      if (turn !== undefined) await turn
+      const page = await this.#logged(PINNED, left.slice(first, first + RANGES_PER_READ))
       if (page.isLost)
         throw new MeshError('OffsetGone', 'a message is lost permanently: its log entry is damaged on every node')
       if (page.messages.length === 0 && !(this.#entries.has(left[first]!.index) && mayWait?.()))
@@ -312,11 +323,12 @@ export class PartitionReader {
 
   /** Reads stream messages from the Raft log, up to the first missing one. A tombstone becomes an empty message. */
   async #logged(
+    stream: string,
     planned: readonly PlannedRange[],
     codecs?: readonly number[],
     bytesMax = PAGE_BYTES_MAX,
   ): Promise<Bodies> {
-    const reader = new MessageReader()
+    const reader = this.#sharedMessageReader()
     let slice: TimeSlice | undefined
     const messages: PartitionMessage[] = []
     const ranges: Ranges = []
@@ -330,12 +342,18 @@ export class PartitionReader {
         throw valueTooLargeError(resident.key)
       }
       if (count === 0) addRange(ranges, partition, offset, 0)
-      const entry =
-        inline || count === 0 ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
+      const needsEntry = !inline && count > 0
+      let entry = needsEntry ? this.#options.bodies.get(index) : undefined
+      if (needsEntry && entry === undefined) {
+        entry = await this.#entryAt(index)
+        // All readers that have waited for the entry get it at the same time.
+        await this.turns.wait(stream)
+      }
       const batch = entry && reader.readStoredBatch(entry, position)
       if (batch?.records === count && accepts(codecs, batch.message)) {
         bytes += pageBytesOf(batch)
         if (bytes > bytesMax && messages.length > 0) break
+        this.turns.spend(MESSAGE_BYTES + batch.message.length)
         messages.push(withoutSparseView(batch, entry!, 1))
         addRange(ranges, partition, offset, count)
         continue
@@ -345,6 +363,7 @@ export class PartitionReader {
       // pages in a row.
       if (batch !== undefined && slice?.isOver !== false) {
         await nextTurn(this.#options.clock)
+        await this.turns.wait(stream)
         slice = new TimeSlice(this.#options.clock)
       }
       for (let i = 0; i < count; i++) {
@@ -353,11 +372,22 @@ export class PartitionReader {
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)
         if (bytes > bytesMax && messages.length > 0) return { messages, ranges }
+        this.turns.spend(MESSAGE_BYTES + message.message.length)
         messages.push(entry === undefined || batch !== undefined ? message : withoutSparseView(message, entry, count))
         addRange(ranges, partition, offset + i, 1)
       }
     }
     return { messages, ranges }
+  }
+
+  /**
+   * The reads of one turn share a reader, since it remembers the last frame. That frame may have a message for each of
+   * thousands of clients. The reader is dropped after the turn, because it keeps the frame's entry in memory.
+   */
+  #sharedMessageReader(): MessageReader {
+    if (this.#messageReader === undefined) this.#options.clock.defer(() => (this.#messageReader = undefined))
+    this.#messageReader ??= new MessageReader()
+    return this.#messageReader
   }
 
   #isLost(index: number): boolean {

@@ -157,7 +157,8 @@ export class StreamReads {
     const { key } = cursor
     if (this.#machine.streams.cleaning(name, 0) !== undefined)
       return this.#compacted.read(name, cursor, () => this.#plan(name, cursor))
-    if (key !== undefined && this.#plan(name, cursor).searched === undefined) return this.#readKey(name, cursor, key)
+    if (key !== undefined && this.#planStart(name, cursor).searched === undefined)
+      return this.#readKey(name, cursor, key)
     // Do not wait for the bucket here, which would block the session's other reads. `whenReadable` waits instead.
     if (this.#download(name, cursor) !== undefined)
       throw new MeshError('Overloaded', `the bucket has not sent the next messages of the stream '${name}' yet`)
@@ -230,8 +231,13 @@ export class StreamReads {
     )
   }
 
-  #plan(name: string, cursor: StreamCursor): ReadPlan {
-    const plan = this.#machine.streams.planRead(name, cursor, bytesMaxOf(cursor), PAGE_MESSAGES_MAX)
+  /** Plans only the first message. The reader of one key must not pay for a page of other keys' messages. */
+  #planStart(name: string, cursor: StreamCursor): ReadPlan {
+    return this.#plan(name, cursor, 1)
+  }
+
+  #plan(name: string, cursor: StreamCursor, countMax = PAGE_MESSAGES_MAX): ReadPlan {
+    const plan = this.#machine.streams.planRead(name, cursor, bytesMaxOf(cursor), countMax)
     if (plan === undefined)
       throw this.#machine.streams.info(name) === undefined
         ? noSuchStreamError(this.#machine, name)
@@ -244,7 +250,7 @@ export class StreamReads {
     const machine = this.#machine
     const { maxKeys, partitions } = machine.streams.info(name)!
     if (maxKeys === undefined) throw new MeshError('Precondition', `the stream '${name}' does not keep keys`)
-    const { offsets } = this.#plan(name, cursor)
+    const { offsets } = this.#planStart(name, cursor)
     const { keyEnd, ends = [] } = cursor
     const [from = 0, { next } = { next: 0 }] = [offsets[0], partitions[0]]
     if (keyEnd !== undefined && keyEnd >= next) throw messagesMissingError(name)
@@ -253,7 +259,7 @@ export class StreamReads {
     const last = keyEnd ?? machine.streams.lastOffsetOf(name, key)
     const chain = await readChain(source, { stream: name, key, from, end, last })
     // Plan the read again, to detect that the stream was replaced or trimmed while the key's messages were read.
-    const now = this.#plan(name, cursor)
+    const now = this.#planStart(name, cursor)
     if ('earlier' in chain) return { offsets, ranges: [], messages: [], earlier: chain.earlier }
     if ('lostUntil' in chain) return gapAt(offsets, [0, from, Math.min(chain.lostUntil, end) - from])
     if (!chain.isWhole && now.gap !== undefined) return gapAt(offsets, now.gap)

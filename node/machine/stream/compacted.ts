@@ -84,6 +84,12 @@ export class CompactedMessages {
   readonly #tombstones = new Heap<CompactedRow>(slots, (a, b) => a.offset < b.offset)
   readonly #pending = new Deque<CompactedRow>()
   #sortedKeys: SortedKeys | undefined
+  /**
+   * The replaced messages, by the offset of the message that has replaced each. Like the sorted keys, this index is not
+   * replicated, and exists only once a reader has needed it. It is complete from the offset `#linkedFrom` on.
+   */
+  #links: Map<number, CompactedRow> | undefined
+  #linkedFrom = NEVER
   #bytes = 0
   #valueBytes = 0
   #characters = 0
@@ -159,6 +165,21 @@ export class CompactedMessages {
     return this.#sortedKeys.rowsWithPrefix(prefix, most)
   }
 
+  /**
+   * Adds to the newest rows of some keys the older ones that were replaced at or after the offset `from`, and sorts all by
+   * offset. Undefined if there are more than `most`, or the caller must search all rows for another reason.
+   */
+  withReplaced(newest: readonly CompactedRow[], from: number, most: number): CompactedRow[] | undefined {
+    this.#links ??= new Map()
+    const rows = [...newest]
+    for (const { offset } of rows) {
+      if (offset < from) continue
+      const older = this.#links.get(offset)
+      if (offset < this.#linkedFrom || (older !== undefined && rows.push(older) > most)) return undefined
+    }
+    return rows.sort((a, b) => a.offset - b.offset)
+  }
+
   getVisible(key: string): CompactedRow | undefined {
     return unlessTombstone(this.#byKey.get(key))
   }
@@ -185,6 +206,7 @@ export class CompactedMessages {
    */
   settle(isAborted = false): void {
     const row = this.#pending.shift()!
+    if (this.#links !== undefined && this.#linkedFrom === NEVER) this.#linkedFrom = row.offset
     if (isAborted || row.isTombstone) this.#uncountBytes(row)
     if (isAborted) return this.#remove(row)
     const newest = this.#newestLike(row)
@@ -227,6 +249,7 @@ export class CompactedMessages {
     previous.replacedMs = row.timeMs
     if (previous.value !== undefined) return this.#remove(previous)
     this.#replaced.push(previous)
+    this.#links?.set(row.offset, previous)
     // If the new row is an in-memory Redis value, drop the key's replaced messages now. Such a value is not kept once
     // it is overwritten, so a restored replica could not tell what had replaced those messages. Replaced messages are
     // not indexed by key, so they are dropped for all keys.
@@ -235,6 +258,7 @@ export class CompactedMessages {
 
   #remove(row: CompactedRow): void {
     this.rows.remove(row)
+    this.#links?.delete(row.replacedBy)
     this.#bytes -= row.bytes
     if (row.value !== undefined) row.value = undefined
   }

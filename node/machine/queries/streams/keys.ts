@@ -47,10 +47,7 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const all = { partition, offset: from, end: Math.max(from, stable) }
   const wanted =
     key !== undefined && stream.kind === 'store' ? narrowed(all, compacted!.newestOf(key), snapshotEnd) : all
-  const newest =
-    from < snapshotEnd && stream.kind === 'store' ? compacted!.newestWithPrefix(prefix, KEYS_MAX) : undefined
-  // Older rows are outdated, unless their key was written again after the reader began.
-  const only = newest?.every(({ offset }) => offset < snapshotEnd) ? newest : undefined
+  const only = stream.kind === 'store' ? indexedRows(compacted!, cursor, all, snapshotEnd) : undefined
   const readAs = (row: CompactedRow) => {
     const isOutdated = row.replacedBy < snapshotEnd || (row.isTombstone && row.offset < snapshotEnd)
     if (isOutdated || (key === undefined ? !row.key.startsWith(prefix) : row.key !== key)) return undefined
@@ -60,6 +57,23 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const end = reached === wanted.end ? all.end : reached
   const isAtEnd = end === all.end && unread.length <= 1
   return { offsets: offsets.with(partition, ranges[0]?.offset ?? end), searched: { partition, end, isAtEnd }, ranges }
+}
+
+/**
+ * Finds the rows of the reader's key or prefix without a search of the other keys. Otherwise a burst with one write for
+ * each of many watchers would take quadratic time. Undefined if the caller must search, or a search costs less.
+ */
+function indexedRows(
+  messages: CompactedMessages,
+  { key, prefix = '' }: StreamCursor,
+  { offset, end }: Wanted,
+  snapshotEnd: number,
+): CompactedRow[] | undefined {
+  const most = Math.min(KEYS_MAX, end - offset)
+  const row = key === undefined ? undefined : messages.newestOf(key)
+  const newest = key === undefined ? messages.newestWithPrefix(prefix, most) : row ? [row] : []
+  // Older rows are outdated, unless their key was written again after the reader began.
+  return newest && messages.withReplaced(newest, Math.max(offset + 1, snapshotEnd), most)
 }
 
 /** Leaves out the offsets at which the reader of one key can find nothing, given the key's newest row. */
