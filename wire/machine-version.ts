@@ -22,6 +22,8 @@ export const MACHINE_VERSION = 11
 export const featureVersions = {
   /** The attribute `deadlineMs` of a store's writes. The SDK leaves it out until then. */
   writeDeadlines: 11,
+  /** A private queue's acknowledgements may wait, since every node marks the deliveries that count toward a quota. */
+  waitingAcks: 11,
   /** The patterns `#key:STREAM/PATTERN` of the permission `read`. */
   keyPatterns: 11,
 } as const satisfies Record<string, number>
