@@ -42,11 +42,12 @@ export interface NodeClock extends Clock {
 /**
  * Calls back every `ms` until the returned function is called. Calls missed during a stall are merged into one.
  *
- * Calls are aligned to multiples of `ms`, so that periodic tasks share one wake-up of an idle process.
+ * Calls are aligned to multiples of `ms`, so that periodic tasks share one wake-up of an idle process. They come
+ * `phaseMs` earlier if that is given.
  */
-export function every(clock: NodeClock, ms: number, callback: () => void): () => void {
+export function every(clock: NodeClock, ms: number, callback: () => void, phaseMs = 0): () => void {
   const untilNext = () => {
-    const restMs = ms - (clock.now() % ms)
+    const restMs = ms - ((clock.now() + phaseMs) % ms)
     // A timer may fire slightly before the multiple of `ms` that it was set for. Skip that multiple then, or the
     // callback would run twice for it.
     return restMs < ms / 2 ? restMs + ms : restMs

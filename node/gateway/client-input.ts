@@ -1,6 +1,7 @@
 /**
- * Decides when a session's socket is read. Reading pauses while the router is full, and while a frame waits for the
- * quotas on its identity's rates. Only that frame and the rest of its chunk are in memory meanwhile. Large
+ * Decides when a session's socket is read. Reading pauses while the router is full, while the client's broadcasts find
+ * too many others waiting, and while a frame waits for the quotas on its identity's rates.
+ * Only that frame and the rest of its chunk are in memory meanwhile. Large
  * frames share a budget, beyond which they are dropped.
  */
 import { isInvariantError } from '../../raft/index.ts'
@@ -32,6 +33,7 @@ export class ClientInput {
   /** False for an adapter's session. The adapter applies the quotas to its own socket. */
   readonly #isDirect: boolean
   #isRouterFull = false
+  #areBroadcastsFull = false
   /** The frames that are not handled yet. The first one waits for the quotas. */
   readonly #held = new Deque<Uint8Array>()
   /** The cost of that frame, which is already counted. */
@@ -60,7 +62,16 @@ export class ClientInput {
 
   setRouterFull(isFull: boolean): void {
     this.#isRouterFull = isFull
-    if (isFull) this.#session.socket.pause()
+    this.#controlFlow()
+  }
+
+  setBroadcastsFull(isFull: boolean): void {
+    this.#areBroadcastsFull = isFull
+    this.#controlFlow()
+  }
+
+  #controlFlow(): void {
+    if (this.#isRouterFull || this.#areBroadcastsFull) this.#session.socket.pause()
     else if (this.#held.size === 0 && !this.#hasDropped) this.#session.socket.resume()
   }
 
@@ -121,7 +132,7 @@ export class ClientInput {
       socket.fail(error)
     }
     while (this.#hasDropped && held.size > 0) held.shift()
-    this.setRouterFull(this.#isRouterFull)
+    this.#controlFlow()
   }
 }
 

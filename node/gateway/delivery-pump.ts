@@ -12,12 +12,13 @@
  */
 
 import type { Clock } from '../../raft/index.ts'
-import { type ByteParts, lengthOfParts } from '../../wire/collections/byte-parts.ts'
+import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { Deque } from '../../wire/collections/deque.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { type DeadLetterNotice, encodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame, type RemovedNotice } from '../../wire/frames/session.ts'
+import type { SharedDeliverFrame } from '../../wire/frames/shared-deliver.ts'
 import { limits } from '../../wire/limits.ts'
 import type { SendBudget } from '../base/send-budget.ts'
 import { STEP_BYTES, WRITE_BYTES } from '../base/write-scheduler.ts'
@@ -27,6 +28,7 @@ import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
 import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
 import { deadLetterInfo, recordBytes, withDeadLetterRecords } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
+import type { SharedFrames } from './shared-frames.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 
@@ -45,6 +47,7 @@ export interface PumpOptions {
   readonly bufferBytesMax: number
   /** Lowers `bufferBytesMax` while it is full. */
   readonly sendBudget: SendBudget
+  readonly sharedFrames: SharedFrames
 }
 
 /** The unsent deliveries of one consumer. The outbox is deleted when it becomes empty. */
@@ -204,9 +207,16 @@ export class DeliveryPump {
 
   /** Sends one frame. Returns false if the body of the first delivery has to be fetched. */
   #sendSome(outbox: Outbox, effect: Deliver): boolean {
-    const { bindings, group, sendBudget } = this.#options
-    const bytesTarget = sendBudget.limit(limits.frameBytesTarget)
+    const { bindings, group, sendBudget, sharedFrames } = this.#options
     const first = outbox.sent
+    // While the send budget is full, frames must be smaller than the shared ones may be.
+    const known = sendBudget.isFull ? undefined : sharedFrames.find(effect, first)
+    if (known !== undefined) {
+      this.#send(outbox, effect, known)
+      this.#passed(outbox, first + known.count)
+      return true
+    }
+    const bytesTarget = sendBudget.limit(limits.frameBytesTarget)
     const deliveries: OutgoingDelivery[] = []
     let bytes = 0
     let row = first
@@ -235,18 +245,9 @@ export class DeliveryPump {
       row++
     }
     if (row > first) {
-      const { consumer, firstDelivery, fence } = effect
-      const frame = encodeDeliverFrame(
-        group,
-        consumer,
-        firstDelivery + first,
-        deliveries,
-        fence,
-        bindings.queues.keepsResults(effect),
-        this.#options.clock.now() - outbox.assignedMs[0]!,
-      )
       sendBudget.writes.spend(deliveries.length * STEP_BYTES)
-      this.#send(frame, deliveries.length)
+      const shared = sendBudget.isFull ? undefined : sharedFrames.offer(group, effect, first, deliveries, bytes)
+      this.#send(outbox, effect, shared ?? deliveries)
     } else if (isCut) {
       // Skip this delivery. Compaction has removed the message from its log entry, so it was settled or expired.
       row++
@@ -258,11 +259,21 @@ export class DeliveryPump {
     return true
   }
 
-  #send(frame: ByteParts, count: number): void {
+  #send(outbox: Outbox, effect: Deliver, rows: OutgoingDelivery[] | SharedDeliverFrame): void {
+    const { bindings, clock, group, sendBudget } = this.#options
+    const { consumer, fence } = effect
+    const first = effect.firstDelivery + outbox.sent
+    const keepsResults = bindings.queues.keepsResults(effect)
+    const hasQuota = bindings.queues.hasQuota(effect)
+    const waitedMs = clock.now() - outbox.assignedMs[0]!
+    const isOwn = Array.isArray(rows)
+    const frame = isOwn
+      ? encodeDeliverFrame(group, consumer, first, rows, fence, keepsResults, waitedMs, hasQuota)
+      : rows.encode(consumer, first, fence, keepsResults, waitedMs, hasQuota)
     const bytes = lengthOfParts(frame)
-    const conversions = this.#socket.protocol === undefined ? 0 : count
+    const conversions = this.#socket.protocol === undefined ? 0 : isOwn ? rows.length : rows.count
     this.#largestFrameBytes = Math.max(this.#largestFrameBytes, bytes)
-    this.#options.sendBudget.writes.spend(WRITE_BYTES + bytes + conversions * CONVERSION_BYTES)
+    sendBudget.writes.spend(WRITE_BYTES + bytes + conversions * CONVERSION_BYTES)
     sendParts(this.#socket, frame)
     this.#onSent()
   }

@@ -11,7 +11,7 @@ import type { Clock } from '../../raft/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
-import { encodeSessionFrame } from '../../wire/frames/session.ts'
+import { encodeHeartbeat, encodeSessionFrame } from '../../wire/frames/session.ts'
 import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import { Protocol } from '../../wire/model/protocol-defaults.ts'
 import { type Access, type Credentials, identityOf, principalOf, type User } from '../auth/access.ts'
@@ -28,10 +28,12 @@ import type { ClientEffects } from '../replica/ports.ts'
 import type { Replica } from '../replica/replica.ts'
 import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
+import { Heartbeats } from './heartbeats.ts'
 import { type CheckedHello, readHello } from './hello.ts'
 import { Listings } from './queries/listings.ts'
 import { Queries } from './queries/queries.ts'
 import type { QueriesNode } from './queries/table/row.ts'
+import { SharedFrames } from './shared-frames.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {
@@ -94,7 +96,9 @@ export class Gateway implements ClientEffects {
   #draining: { readonly untilMs: number; readonly hasPeers: boolean; readonly done: () => void } | undefined
   readonly sendBudget: SendBudget
   readonly stallWatch: StallWatch
-  readonly #endHeartbeats: () => void
+  readonly #sharedFrames = new SharedFrames()
+  readonly #heartbeats: Heartbeats<ClientSession>
+  readonly #endUpkeep: () => void
   #nonces = 0
   #isFull = false
   /** Why new clients are rejected. Undefined while they are accepted. */
@@ -107,7 +111,11 @@ export class Gateway implements ClientEffects {
     this.stallWatch = new StallWatch(options.clock)
     this.#listings = new Listings({ ...options, connections: () => this.connections })
     this.#queries = new Queries(options.replica, options.bodies, this.#listings, node, options.clock, options.access)
-    this.#endHeartbeats = every(options.clock, options.config.clientHeartbeatMs, () => this.#heartbeat())
+    const { clientHeartbeatMs } = options.config
+    this.#heartbeats = new Heartbeats(options.clock, clientHeartbeatMs, this.sendBudget.writes, (session) =>
+      session.keepAlive(clientHeartbeatMs),
+    )
+    this.#endUpkeep = every(options.clock, clientHeartbeatMs, () => this.#upkeep())
   }
 
   /** The number of client sockets, with or without an attached session. */
@@ -287,7 +295,7 @@ export class Gateway implements ClientEffects {
    * handshake is terminated after a short timeout.
    */
   async stop(): Promise<void> {
-    this.#endHeartbeats()
+    this.#endUpkeep()
     this.stallWatch.stop()
     this.#listings.stop()
     this.#queries.partitions.stop()
@@ -491,6 +499,7 @@ export class Gateway implements ClientEffects {
     this.#sessions.set(session, client)
     router.open(session, epoch)
     socket.receive = (frame) => client.input.receive(frame)
+    socket.onClose(this.#heartbeats.add(client))
     socket.onClose(() => {
       // Do not detach a session that the state machine has already detached. A second `detach` command would produce no
       // effect, and the router would wait for that effect forever.
@@ -538,6 +547,8 @@ export class Gateway implements ClientEffects {
       group: replica.id.id,
       bufferBytesMax: config.clientBufferBytesMax,
       sendBudget: this.sendBudget,
+      sharedFrames: this.#sharedFrames,
+      heartbeat: this.#heartbeat,
       router: replica.router,
       bodies,
       bindings: replica.machine,
@@ -610,14 +621,18 @@ export class Gateway implements ClientEffects {
     if (this.#sessions.size + this.#handshakes.size + this.#detaching.size === 0) this.#draining?.done()
   }
 
+  /** Sends every client a heartbeat at once, because the node is about to stall. */
   sendHeartbeats(): void {
-    const { replica } = this.#options
-    const clockMs = replica.wallNow()
-    for (const session of this.#sessions.values()) session.heartbeat(clockMs, replica.machine.version)
+    for (const session of this.#sessions.values()) session.heartbeat()
   }
 
-  #heartbeat(): void {
-    this.sendHeartbeats()
+  readonly #heartbeat = (): Uint8Array => {
+    const { replica } = this.#options
+    return encodeHeartbeat(replica.wallNow(), replica.machine.version)
+  }
+
+  #upkeep(): void {
+    this.#sharedFrames.clear()
     if (this.#isFull) this.#breakDeadlock()
     this.#options.bodies.dropUnused()
     this.#options.access.rateQuotas.sweep()

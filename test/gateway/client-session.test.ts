@@ -66,10 +66,10 @@ describe('a client that does not read', () => {
     const socket = new FakeSocket()
     const session = sessionOn(socket, {}, { bufferBytesMax: 1_000 })
     socket.bufferedBytes = 4_000
-    session.heartbeat(0, 11)
+    session.heartbeat()
     expect(socket.failures).toEqual([])
     expect(socket.bufferedBytes).toBe(4_010)
-    session.heartbeat(0, 11)
+    session.heartbeat()
     expect(socket.failures).toMatchObject([{ code: 'Overloaded' }])
   })
 

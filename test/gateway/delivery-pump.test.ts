@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
 import { SendBudget } from '../../node/base/send-budget.ts'
 import { DeliveryPump } from '../../node/gateway/delivery-pump.ts'
+import { SharedFrames } from '../../node/gateway/shared-frames.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
 import { compactEntry, Machine } from '../../node/machine/index.ts'
@@ -111,6 +112,7 @@ function pumpOptions(bodies: BodyReader) {
     lagMs: () => 0,
     bufferBytesMax: BUFFER_MAX,
     sendBudget: new SendBudget(systemClock),
+    sharedFrames: new SharedFrames(),
   }
 }
 
@@ -140,6 +142,39 @@ describe('the delivery pump', () => {
     while (deferred.length > 0) deferred.shift()!()
     for (const { deliveries } of sockets)
       expect(deliveries).toEqual(Array.from({ length: 20 }, (_, i) => [i + 1, i + 1]))
+  })
+
+  it('reads the same messages only twice for many consumers, whose frames equal unshared ones', () => {
+    const { options } = pumpOf(new SlowSocket(), [1, 11])
+    let reads = 0
+    const get = options.bodies.get.bind(options.bodies)
+    options.bodies.get = (index) => {
+      reads++
+      return get(index)
+    }
+    const sent = (effect: Parameters<DeliveryPump['push']>[0], lagMs: number, sharedFrames = options.sharedFrames) => {
+      const socket = new SlowSocket()
+      new DeliveryPump(socket, { ...options, sharedFrames, lagMs: () => lagMs }).push(effect)
+      return socket.sent
+    }
+    for (let consumer = 1; consumer <= 50; consumer++) for (const index of [1, 11]) sent(deliver(index, 1, consumer), 0)
+    expect(reads).toBe(2 * 2 * MESSAGES_PER_ENTRY)
+    const plain = deliver(1, 7, 99)
+    const others = [
+      plain,
+      { ...plain, fence: 3 },
+      { ...plain, attempts: plain.attempts.with(9, 2) },
+      { ...plain, indexes: plain.indexes.with(9, 11) },
+      { ...plain, positions: plain.positions.with(9, messagePosition(0, 0)) },
+      { ...plain, neverFailed: plain.attempts.map(() => true) },
+      { ...plain, indexes: [1], positions: plain.positions.slice(0, 1), attempts: [1] },
+    ]
+    for (const effect of others) {
+      for (const lagMs of [0, 700]) {
+        sent(plain, 0)
+        expect(sent(effect, lagMs)).toEqual(sent(effect, lagMs, new SharedFrames()))
+      }
+    }
   })
 
   it('tells the client how long a delivery has waited, in a replica that lags and behind a full socket', () => {

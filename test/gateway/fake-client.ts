@@ -12,6 +12,7 @@ import {
   type RequestHandler,
   type SessionOptions,
 } from '../../node/gateway/client-session.ts'
+import { SharedFrames } from '../../node/gateway/shared-frames.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import type { Attachment } from '../../node/machine/index.ts'
@@ -19,7 +20,7 @@ import { Machine } from '../../node/machine/index.ts'
 import type { FrameSocket } from '../../node/net/frame-socket.ts'
 import { BodyReader } from '../../node/replica/body-reader.ts'
 import { Router } from '../../node/replica/router.ts'
-import { decodeSessionFrame } from '../../wire/frames/session.ts'
+import { decodeSessionFrame, encodeHeartbeat } from '../../wire/frames/session.ts'
 
 export class FakeSocket implements FrameSocket {
   open = true
@@ -99,6 +100,8 @@ export function sessionOn(
     group: 0,
     bufferBytesMax,
     sendBudget: new SendBudget(systemClock),
+    sharedFrames: new SharedFrames(),
+    heartbeat: () => encodeHeartbeat(Date.now()),
     router:
       router ??
       new Router({

@@ -8,8 +8,9 @@
  * Delivery numbers are consecutive, from the first on. The publisher's session and sequence identify the message.
  *
  * Extras are optional fields that most messages do not have, in a MessagePack map. The map is present only if the frame
- * has such a field. `fence`, `keepsResults` and `waitedMs` apply to all messages of the frame. Each other extra is an
- * array with a value for each row, which is null for messages without the field. Clients ignore unknown extras.
+ * has such a field. `fence`, `keepsResults`, `waitedMs` and `hasQuota` apply to all messages of the frame. Each other
+ * extra is an array with a value for each row, which is null for messages without the field. Clients ignore unknown
+ * extras.
  */
 import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
@@ -24,7 +25,7 @@ const ROW_BYTES = 32
 /** The offset of the field `end` within a delivery's row of 32 bytes. That field says where the message ends. */
 const END_AT = 24
 /** A shorter wait in the node is not sent, so that most frames need no extras. */
-const WAITED_MS_MIN = 100
+export const WAITED_MS_MIN = 100
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const nothing = new Uint8Array(0)
@@ -43,6 +44,8 @@ export interface IncomingDelivery extends OutgoingDelivery {
   readonly keepsResults?: boolean | undefined
   /** How much of the lease had passed when the node sent the delivery, milliseconds. Undefined if that was very little. */
   readonly waitedMs?: number | undefined
+  /** True in a private queue if the message may count toward a quota. Its acknowledgement must not wait then. */
+  readonly hasQuota?: boolean | undefined
 }
 
 /** The optional fields of a delivery, each with the function that validates its value. */
@@ -68,6 +71,7 @@ export function encodeDeliverFrame(
   fence?: number,
   keepsResults = false,
   waitedMs = 0,
+  hasQuota = false,
 ): ByteParts {
   const topics = new Map<string, number>()
   const topicBytes: Uint8Array[] = []
@@ -108,25 +112,29 @@ export function encodeDeliverFrame(
     view.setUint16(at + 30, delivery.attempt, true)
     at += ROW_BYTES
   }
-  parts.push(encodeExtras(deliveries, fence, keepsResults, waitedMs))
+  parts.push(encodeExtras(deliveries, fence, keepsResults, waitedMs, hasQuota))
   return parts
 }
 
 /**
- * The optional fields at the end of a deliver frame. `fence`, `keepsResults` and `waitedMs` apply to the whole frame.
- * Each other field is an array with one value for each delivery.
+ * The optional fields at the end of a deliver frame. The named ones apply to the whole frame. Each other field is an
+ * array with one value for each delivery.
  */
-type Extras = { fence?: number; keepsResults?: boolean; waitedMs?: number } & { [name in RowExtra]?: unknown[] }
+type Extras = { fence?: number; keepsResults?: boolean; waitedMs?: number; hasQuota?: boolean } & {
+  [name in RowExtra]?: unknown[]
+}
 
-function encodeExtras(
+export function encodeExtras(
   deliveries: readonly OutgoingDelivery[],
   fence: number | undefined,
   keepsResults: boolean,
   waitedMs: number,
+  hasQuota: boolean,
 ): Uint8Array {
   const extras: Extras = fence === undefined ? {} : { fence }
   if (keepsResults) extras.keepsResults = true
   if (waitedMs >= WAITED_MS_MIN) extras.waitedMs = Math.ceil(waitedMs)
+  if (hasQuota) extras.hasQuota = true
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
     const { deaths, key, priority, exchange, dispatchTopic, partition, offset, neverFailed } = deliveries[row]!
@@ -196,6 +204,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             fence: extras.fence,
             keepsResults: extras.keepsResults,
             waitedMs: extras.waitedMs,
+            hasQuota: extras.hasQuota,
             deaths: valueAt(extras.deaths, i),
             key: valueAt(extras.key, i),
             priority: valueAt(extras.priority, i),

@@ -102,6 +102,12 @@ export class QueuesView extends View {
     return settingOf(this.state, queue, 'results') !== undefined
   }
 
+  /** Whether the consumer reads a subscription's private queue, and holds messages that may count toward a quota. */
+  hasQuota({ consumer: number }: Deliver): boolean {
+    const consumer = this.state.consumers.get(number)
+    return consumer?.open.hasUsage === true && consumer.queue.name.startsWith('sub.')
+  }
+
   isBound(name: string, topic: string): boolean {
     const queue = this.state.queues.get(name)
     return queue !== undefined && queue.bindings.size > 0 && this.state.bindings.match(topic).has(queue)
