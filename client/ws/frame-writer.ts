@@ -154,6 +154,12 @@ export class FrameWriter {
   }
 }
 
+/** Returns the frame, or a copy if each socket would otherwise copy it because its underlying buffer is too large. */
+export function withoutOverhead(frame: Uint8Array): Uint8Array {
+  const isFine = frame.length < VIEW_BYTES_MIN || isWrittenAsView(frame, LAGGING_OVERHEAD_FACTOR_MAX)
+  return isFine ? frame : new Uint8Array(frame)
+}
+
 function isWrittenAsView(part: Uint8Array, overheadFactorMax: number): boolean {
   return part.length >= VIEW_BYTES_MIN && overheadFactorMax * part.length >= part.buffer.byteLength
 }

@@ -1,11 +1,23 @@
 // @needs large-state
 /** Two nodes' broadcasts over a link that loses them. */
 import { expect, it } from 'vitest'
+import type { ListeningClient } from '../../node/base/broadcast-listener.ts'
 import { systemClock } from '../../node/base/clock.ts'
+import { SendBudget } from '../../node/base/send-budget.ts'
 import { Broadcasts } from '../../node/requests/broadcast/broadcasts.ts'
 import { Listeners } from '../../node/requests/broadcast/listeners.ts'
 import { limits } from '../../wire/limits.ts'
 import { eventually } from '../support/eventually.ts'
+
+function clientOf(got: (message: Uint8Array) => unknown): ListeningClient {
+  return {
+    mayRead: () => true,
+    deliver({ rows }) {
+      for (const [, [, , message]] of rows) got(message)
+      return true
+    },
+  }
+}
 
 it('A node that has lost batches tells the listeners that it had then, without a further broadcast', async () => {
   let isLinked = true
@@ -17,17 +29,18 @@ it('A node that has lost batches tells the listeners that it had then, without a
     return new Broadcasts({
       peerTimeoutMs: 1_000,
       clock: systemClock,
+      sendBudget: new SendBudget(systemClock),
       boot: { bootId: 1 },
       mesh: { peerIds: [`n${1 - own}`], sendBroadcasts },
     })
   })
   const listen = (events: unknown[]) => {
-    const deliver = (_channel: string, [byte]: Uint8Array) => events.push(byte) > 0
+    const client = clientOf(([byte]) => events.push(byte))
     nodes[1]!.listen({
       kind: 'channel',
       name: 'news',
       user: '',
-      deliver,
+      client,
       missed: (count) => events.push(`missed ${count}`),
     })
     return events
@@ -60,12 +73,19 @@ it('A burst of large messages arrives in order over a link with a bounded buffer
     return new Broadcasts({
       peerTimeoutMs: 1_000,
       clock: systemClock,
+      sendBudget: new SendBudget(systemClock),
       boot: { bootId: 1 },
       mesh: { peerIds: [`n${1 - own}`], sendBroadcasts },
     })
   })
   const [sent, got] = [[1, 2, 3, 4, 5, 6], [] as unknown[]]
-  nodes[1]!.listen({ kind: 'channel', name: 'news', user: '', deliver: (_, [byte]) => got.push(byte) > 0, missed() {} })
+  nodes[1]!.listen({
+    kind: 'channel',
+    name: 'news',
+    user: '',
+    client: clientOf(([byte]) => got.push(byte)),
+    missed() {},
+  })
   await Promise.all(sent.map((byte) => nodes[0]!.send('news', false, Buffer.alloc(4_000_000, byte))))
   for (const node of nodes) node.stop()
   expect(got).toEqual(sent)
@@ -81,12 +101,19 @@ it('A list of channels is complete up to 16 MiB, and a longer one is an error at
     return new Broadcasts({
       peerTimeoutMs: 1_000,
       clock: systemClock,
+      sendBudget: new SendBudget(systemClock),
       boot: { bootId: 1 },
       mesh: { peerIds: [`n${1 - own}`], sendBroadcasts },
     })
   })
   const listen = (i: number) =>
-    nodes[1]!.listen({ kind: 'channel', name: `${i}`.padEnd(248, 'x'), user: '', deliver: () => true, missed() {} })
+    nodes[1]!.listen({
+      kind: 'channel',
+      name: `${i}`.padEnd(248, 'x'),
+      user: '',
+      client: clientOf(() => {}),
+      missed() {},
+    })
   for (let i = 0; i < 65_536; i++) listen(i)
   expect((await nodes[0]!.counts('channel', null)).size).toBe(65_536)
   for (let i = 65_536; i < 70_000; i++) listen(i)
@@ -103,7 +130,7 @@ it.each([
     const ends: (() => void)[] = []
     expect(() => {
       while (ends.length <= most) {
-        ends.push(listeners.add({ kind, name: user + ends.length, user, deliver: () => true, missed() {} }, 0))
+        ends.push(listeners.add({ kind, name: user + ends.length, user, client: clientOf(() => {}), missed() {} }, 0))
       }
     }).toThrow(/for broadcasts/)
     return ends

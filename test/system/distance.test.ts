@@ -53,7 +53,8 @@ describe.each([
   it('a broadcast counts the listeners of all nodes', async () => {
     const { group, run } = await start()
     for (const { core } of group.nodes) {
-      core!.broadcasts.listen({ kind: 'channel', name: 'news', user: '', deliver: () => true, missed: () => {} })
+      const client = { mayRead: () => true, deliver: () => true }
+      core!.broadcasts.listen({ kind: 'channel', name: 'news', user: '', client, missed: () => {} })
     }
     expect(await run(() => group.leader.core!.broadcasts.send('news', false, Uint8Array.of(1)))).toBe(3)
   })

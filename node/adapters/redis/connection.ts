@@ -139,6 +139,7 @@ export class RedisConnection implements Connection {
     this.peer = `${socket.remoteAddress}:${socket.remotePort}`
     this.login = new ConnectionLogin(host, socket, () => this.#close(), this)
     this.subscriptions = new Subscriptions(services, {
+      version: () => this.version,
       may: (channel) => this.login.raw !== undefined && host.may(this.login.raw.session, 'subscribe', channel),
       maySee: (name) => this.login.raw !== undefined && host.may(this.login.raw.session, 'see', name),
       push: (reply, payload) => this.#push(reply, payload, socket.writableLength),

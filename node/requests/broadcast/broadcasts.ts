@@ -2,6 +2,9 @@
  * Sends messages to whoever listens now, without writing them to the log. A listener is known only to its own node.
  * Each batch goes to all other nodes, which reply with the numbers of their listeners. Delivery is at-most-once:
  * batches are numbered and never repeated, and a node that finds a gap tells its listeners.
+ *
+ * A node replies when it has delivered the batch (inbox.ts), and only a window of bytes may be unanswered. So senders go
+ * no faster than the slowest node's fan-out.
  */
 
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
@@ -10,10 +13,12 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { rowBytes, splitIntoFrames } from '../../../wire/frames/split.ts'
 import { decode, encode } from '../../../wire/values/msgpack.ts'
+import type { Broadcast, BroadcastListener, ListenerKind } from '../../base/broadcast-listener.ts'
 import type { SendBudget } from '../../base/send-budget.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Mesh } from '../../peers/mesh.ts'
-import { type BroadcastListener, type ListenerKind, Listeners } from './listeners.ts'
+import { heldBytesOf, Inbox } from './inbox.ts'
+import { Listeners } from './listeners.ts'
 
 /** The interval of the empty batches for nodes that have missed a deadline, milliseconds. */
 const PROBE_MS = 250
@@ -25,9 +30,11 @@ const TRANSFER_MS_MAX = 5_000
  * of the peer connections, which then drop broadcasts and Raft's appends.
  */
 const WINDOW_BYTES = 8 * 1024 * 1024
+/** While more bytes than this wait for the window, the node stops reading from the clients that send further ones. */
+const FULL_BYTES = 32 * 1024 * 1024
 /**
  * When more than this many bytes of broadcasts are waiting, they are sent without flow control and may be dropped. The
- * limit is needed because a sender that does not await its broadcasts gets no backpressure.
+ * limit is needed because a Redis script does not await its broadcasts, and so gets no backpressure.
  */
 const WAITING_BYTES_MAX = 128 * 1024 * 1024
 /**
@@ -37,7 +44,6 @@ const WAITING_BYTES_MAX = 128 * 1024 * 1024
 const LIST_BYTES_MAX = 16 * 1024 * 1024
 const listedBytesOf = (name: string): number => Buffer.byteLength(name) + 8
 
-type Broadcast = readonly [channel: string, isShard: boolean, message: Uint8Array]
 type Counts = readonly (readonly [name: string, count: number])[]
 
 type Question =
@@ -48,7 +54,12 @@ type Question =
   | { readonly boot: number; readonly first: number; readonly ageMs: number; readonly messages: readonly Broadcast[] }
   | { readonly kind: ListenerKind; readonly names: readonly string[] | null }
 
-type Payload = { readonly call: number } & ({ readonly question: Question } | { readonly reply: unknown })
+type Payload = { readonly call: number } & (
+  | { readonly question: Question }
+  | { readonly reply: unknown }
+  /** The batches of the calls in this range are still being delivered. `call` is 0, so release 0.8.0 ignores this. */
+  | { readonly delivering: readonly [first: number, last: number] }
+)
 
 interface Outgoing {
   readonly broadcast: Broadcast
@@ -59,12 +70,14 @@ interface Outgoing {
 interface Call {
   readonly awaited: Set<string>
   readonly replies: unknown[]
+  /** Whether this node's own answer is still missing. */
+  awaitsOwn: boolean
   readonly end: () => void
 }
 
 export interface BroadcastsOptions {
   readonly clock: Clock
-  readonly sendBudget?: SendBudget
+  readonly sendBudget: SendBudget
   /**
    * How long a broadcast or a count of listeners waits for the replies of other nodes. After a node has missed this
    * deadline, nothing waits for it until it has replied again.
@@ -77,9 +90,11 @@ export interface BroadcastsOptions {
 export class Broadcasts {
   readonly #options: BroadcastsOptions
   readonly #listeners = new Listeners()
+  readonly #inbox: Inbox
   #batch: Outgoing[] = []
   readonly #waiting = new Deque<readonly Outgoing[]>()
   #waitingBytes = 0
+  readonly #onRoom: (() => void)[] = []
   #unacknowledgedBytes = 0
   #sent = 0
   #sentMs = 0
@@ -95,11 +110,17 @@ export class Broadcasts {
    * batches tells the node how many messages it has missed.
    */
   readonly #silent = new Set<string>()
+  /** For each other node: the calls whose batches are in the inbox. */
+  readonly #owed = new Map<string, Set<number>>()
+  #cancelReport: (() => void) | undefined
+  /** For each other node: the calls that it has last reported as being delivered, and when. */
+  readonly #delivering = new Map<string, { readonly first: number; readonly last: number; readonly atMs: number }>()
   #cancelProbe: (() => void) | undefined
   #isStopped = false
 
   constructor(options: BroadcastsOptions) {
     this.#options = options
+    this.#inbox = new Inbox(this.#listeners, options.sendBudget)
   }
 
   get metrics(): Listeners['metrics'] & { sent: number } {
@@ -117,9 +138,24 @@ export class Broadcasts {
   /** Broadcasts a message. Resolves with the number of its listeners at the nodes that have replied in time. */
   send(channel: string, isShard: boolean, message: Uint8Array): Promise<number> {
     if (this.#batch.length === 0) queueFlush(() => this.#flush())
-    const bytes = rowBytes(message, channel)
+    const broadcast: Broadcast = [channel, isShard, message]
+    const bytes = heldBytesOf(broadcast)
+    this.#addWaiting(bytes)
+    return new Promise((resolve) => this.#batch.push({ broadcast, bytes, resolve }))
+  }
+
+  /** Whether so many broadcasts wait that their senders must pause until `onRoom` calls back. */
+  get isFull(): boolean {
+    return this.#waitingBytes > FULL_BYTES
+  }
+
+  onRoom(callback: () => void): void {
+    this.#onRoom.push(callback)
+  }
+
+  #addWaiting(bytes: number): void {
     this.#waitingBytes += bytes
-    return new Promise((resolve) => this.#batch.push({ broadcast: [channel, isShard, message], bytes, resolve }))
+    this.#options.sendBudget.add(bytes)
   }
 
   /**
@@ -142,26 +178,71 @@ export class Broadcasts {
 
   onBroadcasts(from: string, bytes: Uint8Array): void {
     const payload = decode(bytes) as Payload
-    if ('question' in payload) {
-      const reply = this.#answer(payload.question, from)
-      this.#options.mesh.sendBroadcasts(from, encode({ call: payload.call, reply }))
-      return
+    if ('question' in payload) return this.#serve(from, payload.call, payload.question)
+    if ('delivering' in payload) {
+      const [first, last] = payload.delivering
+      return void this.#delivering.set(from, { first, last, atMs: this.#options.clock.now() })
     }
     const call = this.#calls.get(payload.call)
     if (call === undefined) return
     this.#silent.delete(from)
     call.replies.push(payload.reply)
-    if (call.awaited.delete(from) && call.awaited.size === 0) call.end()
+    if (call.awaited.delete(from) && call.awaited.size === 0 && !call.awaitsOwn) call.end()
+  }
+
+  #serve(from: string, call: number, question: Question): void {
+    const reply = (reply: unknown) => void this.#options.mesh.sendBroadcasts(from, encode({ call, reply }))
+    if ('kind' in question) return this.#answer(question, reply)
+    const { boot, first, ageMs, messages } = question
+    const known = this.#received.get(from)
+    const expected = known?.boot === boot ? known.count : 0
+    // Drop a batch that arrives after a newer batch, as it can over a second connection. The listeners were already
+    // told that they missed its messages.
+    if (first < expected) return reply([])
+    if (first > expected) this.#inbox.addGap(first - expected, this.#options.clock.now() - ageMs)
+    this.#received.set(from, { boot, count: first + messages.length })
+    const owed = this.#owed.getOrInsertComputed(from, () => new Set())
+    owed.add(call)
+    this.#answer(question, (counts) => {
+      owed.delete(call)
+      reply(counts)
+    })
+    if (owed.size > 0) this.#reportLater()
+  }
+
+  /** A long fan-out would miss its sender's deadline. The sender would then stop waiting, and overrun this node. */
+  #reportLater(): void {
+    const { clock, mesh, peerTimeoutMs } = this.#options
+    if (this.#isStopped) return
+    this.#cancelReport ??= clock.setTimer(peerTimeoutMs / 4, () => {
+      this.#cancelReport = undefined
+      for (const [node, calls] of this.#owed) {
+        if (calls.size === 0) continue
+        const all = [...calls]
+        mesh.sendBroadcasts(node, encode({ call: 0, delivering: [all[0], all.at(-1)] }))
+        this.#reportLater()
+      }
+    })
+  }
+
+  #isDelivering(node: string, call: number): boolean {
+    const { clock, peerTimeoutMs } = this.#options
+    const report = this.#delivering.get(node)
+    return (
+      report !== undefined && report.first <= call && call <= report.last && clock.now() - report.atMs < peerTimeoutMs
+    )
   }
 
   stop(): void {
     this.#isStopped = true
     this.#cancelProbe?.()
+    this.#cancelReport?.()
     for (const { end } of this.#calls.values()) end()
   }
 
   #flush(): void {
-    for (const part of splitIntoFrames(this.#batch, ({ bytes }) => bytes)) this.#waiting.push(part)
+    for (const part of splitIntoFrames(this.#batch, ({ broadcast }) => rowBytes(broadcast[2], broadcast[0])))
+      this.#waiting.push(part)
     this.#batch = []
     this.#sendWaiting()
   }
@@ -174,7 +255,7 @@ export class Broadcasts {
       const part = this.#waiting.shift()!
       const bytes = part.reduce((sum, each) => sum + each.bytes, 0)
       const resolvers = part.map(({ resolve }) => resolve)
-      this.#waitingBytes -= bytes
+      this.#addWaiting(-bytes)
       this.#unacknowledgedBytes += bytes
       void this.#sendAll(part.map(({ broadcast }) => broadcast)).then((replies) => {
         for (const [i, resolve] of resolvers.entries()) {
@@ -184,6 +265,7 @@ export class Broadcasts {
         this.#sendWaiting()
       })
     }
+    if (!this.isFull) for (const callback of this.#onRoom.splice(0)) callback()
   }
 
   #sendAll(messages: readonly Broadcast[], isProbe = false): Promise<unknown[]> {
@@ -200,28 +282,45 @@ export class Broadcasts {
    * probe is an empty batch that tests whether such nodes answer again.
    */
   #ask(question: Question, isProbe = false): Promise<unknown[]> {
-    const { clock, mesh } = this.#options
+    const { clock, mesh, peerTimeoutMs } = this.#options
     const number = ++this.#lastCall
-    const bytes = encode({ call: number, question })
-    const [awaited, replies] = [new Set<string>(), [this.#answer(question)]]
-    for (const node of this.#isStopped ? [] : mesh.peerIds) {
-      if (!mesh.sendBroadcasts(node, bytes)) this.#silent.add(node)
+    const peers = this.#isStopped ? [] : mesh.peerIds
+    const bytes = peers.length === 0 ? undefined : encode({ call: number, question })
+    const awaited = new Set<string>()
+    for (const node of peers) {
+      if (!mesh.sendBroadcasts(node, bytes!)) this.#silent.add(node)
       else if (isProbe || !this.#silent.has(node)) awaited.add(node)
     }
     this.#probeLater()
-    if (awaited.size === 0) return Promise.resolve(replies)
     return new Promise((resolve) => {
+      let cancel = () => {}
       const end = () => {
         cancel()
         this.#calls.delete(number)
-        for (const node of awaited) this.#silent.add(node)
-        this.#probeLater()
-        resolve(replies)
+        resolve(call.replies)
       }
-      const listBytes = 'kind' in question && question.names === null ? LIST_BYTES_MAX : 0
-      const transferMs = Math.min(TRANSFER_MS_MAX, Math.floor((this.#unacknowledgedBytes + listBytes) / BYTES_PER_MS))
-      const cancel = clock.setTimer(this.#options.peerTimeoutMs + transferMs, end)
-      this.#calls.set(number, { awaited, replies, end })
+      const expire = () => {
+        for (const node of awaited) {
+          if (this.#isDelivering(node, number)) continue
+          awaited.delete(node)
+          this.#silent.add(node)
+        }
+        this.#probeLater()
+        if (awaited.size > 0) cancel = clock.setTimer(peerTimeoutMs, expire)
+        else if (!call.awaitsOwn) end()
+      }
+      const call: Call = { awaited, replies: [], awaitsOwn: true, end }
+      this.#calls.set(number, call)
+      if (awaited.size > 0) {
+        const listBytes = 'kind' in question && question.names === null ? LIST_BYTES_MAX : 0
+        const transferMs = Math.min(TRANSFER_MS_MAX, Math.floor((this.#unacknowledgedBytes + listBytes) / BYTES_PER_MS))
+        cancel = clock.setTimer(peerTimeoutMs + transferMs, expire)
+      }
+      this.#answer(question, (reply) => {
+        call.replies.push(reply)
+        call.awaitsOwn = false
+        if (awaited.size === 0) end()
+      })
     })
   }
 
@@ -235,19 +334,9 @@ export class Broadcasts {
     })
   }
 
-  #answer(question: Question, from?: string): unknown {
-    if ('kind' in question) return listOf(this.#listeners.counts(question.kind, question.names))
-    const { boot, first, ageMs, messages } = question
-    if (from !== undefined) {
-      const known = this.#received.get(from)
-      const expected = known?.boot === boot ? known.count : 0
-      // Drop a batch that arrives after a newer batch, as it can over a second connection. The listeners were already
-      // told that they missed its messages.
-      if (first < expected) return []
-      if (first > expected) this.#listeners.missed(first - expected, this.#options.clock.now() - ageMs)
-      this.#received.set(from, { boot, count: first + messages.length })
-    }
-    return messages.map((broadcast) => this.#listeners.deliver(...broadcast))
+  #answer(question: Question, done: (reply: unknown) => void): void {
+    if ('kind' in question) done(listOf(this.#listeners.counts(question.kind, question.names)))
+    else this.#inbox.add(question.messages, this.#options.clock.now(), done)
   }
 }
 

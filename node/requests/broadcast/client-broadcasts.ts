@@ -1,5 +1,6 @@
 /** Serves the broadcasts and the listeners of one SDK client. The listeners end when the client's socket closes. */
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
+import { withoutOverhead } from '../../../client/ws/frame-writer.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { type BroadcastCall, type BroadcastNotice, broadcastRowBytes } from '../../../wire/frames/broadcast.ts'
@@ -8,17 +9,18 @@ import { splitIntoFrames } from '../../../wire/frames/split.ts'
 import { limits } from '../../../wire/limits.ts'
 import { checkPattern, checkTopic } from '../../../wire/model/name-checks.ts'
 import { topicMatches } from '../../../wire/model/topic-match.ts'
+import type { BroadcastListener, ListenerBatch, ListeningClient } from '../../base/broadcast-listener.ts'
 import type { ClientSession } from '../../gateway/client-session.ts'
 import type { Broadcasts } from './broadcasts.ts'
 
-export class ClientBroadcasts {
+export class ClientBroadcasts implements ListeningClient {
   readonly #session: ClientSession
   readonly #broadcasts: Broadcasts
   readonly #unlisten = new Map<number, () => void>()
   /** The number of messages that each listener has missed since the client was last notified. */
   readonly #missed = new Map<number, number>()
-  #notices: BroadcastNotice[] = []
-  #noticeBytes = 0
+  readonly #notices: BroadcastNotice[] = []
+  #isPaused = false
 
   constructor(session: ClientSession, broadcasts: Broadcasts) {
     this.#session = session
@@ -51,6 +53,36 @@ export class ClientBroadcasts {
       throw new MeshError('PayloadTooLarge', `a broadcast may have ${limits.smallMessageBytesMax} bytes`)
     }
     void this.#broadcasts.send(topic, false, message).then((count) => this.#tell(['done', call, count]))
+    if (this.#broadcasts.isFull && !this.#isPaused) this.#pauseUntilRoom()
+  }
+
+  #pauseUntilRoom(): void {
+    const setPaused = (isPaused: boolean) => {
+      this.#isPaused = isPaused
+      this.#session.input.setBroadcastsFull(isPaused)
+    }
+    setPaused(true)
+    this.#broadcasts.onRoom(() => setPaused(false))
+  }
+
+  mayRead(topic: string): boolean {
+    return this.#session.may('subscribe', topic)
+  }
+
+  deliver(batch: ListenerBatch, listeners: readonly BroadcastListener[]): boolean {
+    const session = this.#session
+    // Only a batch of one message can be too large.
+    if (session.congested || batch.rows[0]![1][2].length > session.broadcastBytesMax) return false
+    this.#reportMissed()
+    this.#flush()
+    batch.encoded ??= withoutOverhead(
+      encodeRowFrame(
+        FrameKind.heard,
+        batch.rows.map(([i, [topic, , message]]) => ['message', listeners[i]!.number!, topic, message]),
+      ),
+    )
+    session.pushShared(batch.encoded as Uint8Array)
+    return true
   }
 
   #listen(number: number, pattern: string): void {
@@ -65,16 +97,6 @@ export class ClientBroadcasts {
       this.#missed.set(number, (this.#missed.get(number) ?? 0) + count)
       this.#reportMissed()
     }
-    const deliver = (topic: string, message: Uint8Array) => {
-      if (!session.may('subscribe', topic)) return false
-      this.#reportMissed()
-      if (session.congested || message.length > session.broadcastBytesMax) {
-        missed(1)
-        return 'missed'
-      }
-      this.#tell(['message', number, topic, message])
-      return true
-    }
     const matches = /[*#]/.test(pattern) ? (topic: string) => topicMatches(pattern, topic) : undefined
     const name = matches === undefined ? pattern : `topic ${pattern}`
     const kind = matches === undefined ? 'channel' : 'pattern'
@@ -83,7 +105,7 @@ export class ClientBroadcasts {
     if (session.socket.open)
       this.#unlisten.set(
         number,
-        this.#broadcasts.listen({ kind, name, user: session.principal, matches, prefix, deliver, missed }),
+        this.#broadcasts.listen({ kind, name, user: session.principal, matches, prefix, number, client: this, missed }),
       )
   }
 
@@ -95,16 +117,11 @@ export class ClientBroadcasts {
 
   #tell(notice: BroadcastNotice): void {
     if (this.#notices.push(notice) === 1) queueFlush(() => this.#flush())
-    this.#noticeBytes += broadcastRowBytes(notice)
-    // Flush a large batch of broadcasts at once, so that its bytes count in the next check for a slow client.
-    if (this.#noticeBytes > limits.frameBytesTarget) this.#flush()
   }
 
   #flush(): void {
-    const notices = this.#notices
-    this.#notices = []
-    this.#noticeBytes = 0
-    for (const rows of splitIntoFrames(notices, broadcastRowBytes))
+    if (this.#notices.length === 0) return
+    for (const rows of splitIntoFrames(this.#notices.splice(0), broadcastRowBytes))
       this.#session.push(encodeRowFrame(FrameKind.heard, rows))
   }
 }

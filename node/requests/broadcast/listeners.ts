@@ -1,30 +1,15 @@
 /** The broadcast listeners of this node's clients, indexed by channel and pattern, with limits for each user. */
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
+import type { BroadcastListener, ListenerKind } from '../../base/broadcast-listener.ts'
 import { PrefixIndex } from '../../base/prefix-index.ts'
+import { STEP_BYTES, WRITE_BYTES } from '../../base/write-scheduler.ts'
 
-/** `shard` is a separate namespace of channels, as in Redis's sharded pub/sub. No pattern matches its channels. */
-export type ListenerKind = 'channel' | 'shard' | 'pattern'
-
-export interface BroadcastListener {
-  readonly kind: ListenerKind
-  /** The name of the channel, or for a pattern, a string that identifies the pattern. */
-  readonly name: string
-  /**
-   * The user toward whose listener limits this listener counts. Empty for a client that has not logged in as a user.
-   */
-  readonly user: string
-  /** Tests whether a channel matches. Present only if the listener is for a pattern. */
-  readonly matches?: ((channel: string) => boolean) | undefined
-  /** For a pattern: the text with which each matching channel begins, apart from escapes. */
-  readonly prefix?: string | undefined
-  /**
-   * Delivers a message. Returns false if the listener may not read the channel, and `missed` if its client reads too
-   * slowly to get the message.
-   */
-  deliver(channel: string, message: Uint8Array): boolean | 'missed'
-  /** Reports that up to `count` messages from another node have not arrived at this node. */
-  missed(count: number): void
+/** The listeners of a channel: those of its name, and those of each pattern. `tested` counts the patterns tried. */
+interface Matches {
+  readonly exact: ReadonlySet<BroadcastListener> | undefined
+  readonly patterns: readonly ReadonlySet<BroadcastListener>[]
+  readonly tested: number
 }
 
 /** How many broadcast listeners and patterns one user has at this node, so that no user can take all capacity. */
@@ -96,43 +81,38 @@ export class Listeners {
     else usage.patterns.set(name, count)
   }
 
-  /**
-   * Delivers a broadcast to this node's listeners. Returns the number of matching listeners that have permission to
-   * read it, including listeners that miss it because their client is too slow.
-   */
-  deliver(channel: string, isShard: boolean, message: Uint8Array): number {
-    const exact = this.#byName[isShard ? 'shard' : 'channel'].get(channel) ?? []
-    let count = 0
-    for (const listeners of [exact, ...(isShard ? [] : this.#patternsOf(channel))]) {
-      for (const listener of listeners) {
-        const outcome = listener.deliver(channel, message)
-        if (outcome === false) continue
-        count++
-        if (outcome === 'missed') this.#missed++
-        else this.#delivered++
-      }
-    }
-    return count
+  has(listener: BroadcastListener): boolean {
+    return this.#since.has(listener)
   }
 
-  #patternsOf(channel: string): readonly Set<BroadcastListener>[] {
-    const known = this.#matching.get(channel)
-    if (known !== undefined) return known
+  find(channel: string, isShard: boolean): Matches {
+    const exact = this.#byName[isShard ? 'shard' : 'channel'].get(channel)
+    const known = isShard || this.#byName.pattern.size === 0 ? [] : this.#matching.get(channel)
+    if (known !== undefined) return { exact, patterns: known, tested: 0 }
     // An escape in the channel's name may stand for any character. So only the text before it can rule a pattern out.
     const escapeAt = channel.indexOf('%')
     const candidates = this.#patterns.find(escapeAt < 0 ? channel : channel.slice(0, escapeAt), escapeAt >= 0)
-    const found = [...candidates].flatMap((patterns) => [...patterns]).filter(([first]) => first!.matches!(channel))
+    const tested = [...candidates].flatMap((patterns) => [...patterns])
+    const patterns = tested.filter(([first]) => first!.matches!(channel))
     if (this.#matching.size >= CACHED_CHANNELS_MAX) this.#matching.clear()
-    this.#matching.set(channel, found)
-    return found
+    this.#matching.set(channel, patterns)
+    return { exact, patterns, tested: tested.length }
   }
 
-  /** Tells the listeners that `count` broadcasts were lost in transit, unless they were added after `atMs`. */
-  missed(count: number, atMs: number): void {
-    for (const [listener, sinceMs] of [...this.#since]) {
-      if (sinceMs > atMs) continue
-      this.#missed += count
-      listener.missed(count)
+  countDelivered(count: number): void {
+    this.#delivered += count
+  }
+
+  miss(listener: BroadcastListener, count: number): void {
+    this.#missed += count
+    listener.missed(count)
+  }
+
+  /** Tells the listeners that `count` broadcasts were lost, unless they were added after `atMs`. Yields its work. */
+  *missed(count: number, atMs: number): Generator<number, void> {
+    for (const [listener, sinceMs] of this.#since) {
+      if (sinceMs <= atMs) this.miss(listener, count)
+      yield sinceMs <= atMs ? WRITE_BYTES : STEP_BYTES
     }
   }
 

@@ -30,6 +30,30 @@ it('Subscribers of all nodes get and count by channel, pattern and shard channel
   await eventually(async () => (await publisher.publish(channel, 'd')) === 1)
 })
 
+it('Subscribers that share their messages get them in order, each in its own version of RESP', async () => {
+  const [channel, publisher] = [newKey(), redisAt(mesh())]
+  const texts = ['', '', '']
+  for (const [i, hello] of ['', 'HELLO 3\r\n', ''].entries()) {
+    const { socket } = await socketAt(mesh())
+    socket.on('data', (data) => (texts[i] += data))
+    socket.write(`${hello}PSUBSCRIBE ${channel}*\r\nSUBSCRIBE ${channel}\r\n`)
+    await eventually(() => texts[i]!.endsWith(':2\r\n'))
+    texts[i] = ''
+  }
+  const messages = ['a', 'b', 'c'.repeat(5_000), 'd']
+  for (const some of [messages.slice(0, 2), messages.slice(2)])
+    await publisher.pipeline(some.map((message) => ['publish', channel, message])).exec()
+  const push = (mark: string, ...items: string[]) =>
+    `${mark}${items.length}\r\n${items.map((item) => `$${item.length}\r\n${item}\r\n`).join('')}`
+  const expected = ['*', '>', '*'].map((mark) =>
+    messages
+      .map((each) => push(mark, 'message', channel, each) + push(mark, 'pmessage', `${channel}*`, channel, each))
+      .join(''),
+  )
+  await eventually(() => texts.every((text) => text.length >= expected[0]!.length))
+  expect(texts).toEqual(expected)
+})
+
 it('A subscriber may run other commands only in RESP3, and its messages do not split the reply of EXEC', async () => {
   const [channel, two, three] = [newKey(), await socketAt(mesh()), await socketAt(mesh())]
   expect(await two.exchange(`SUBSCRIBE ${channel}\r\nGET a\r\nPING\r\nUNSUBSCRIBE\r\n`)).toMatch(

@@ -12,12 +12,12 @@ import {
   Status,
   Verbatim,
 } from '../../../redis-keyspace/base/replies.ts'
-import type { Statistics } from '../statistics.ts'
+import { Statistics } from '../statistics.ts'
 
 /** Buffers start small and double in size, so that a quiet connection needs little memory. */
 const [BUFFER_BYTES_MIN, BUFFER_BYTES_MAX] = [1024, 16 * 1024]
 /** A string above this size is passed to the socket without being copied into the buffer. */
-const COPIED_BYTES_MAX = 4 * 1024
+export const COPIED_BYTES_MAX = 4 * 1024
 const [CR, LF, ZERO] = [0x0d, 0x0a, 0x30]
 const LENGTH_BYTES_MAX = 16
 const MARKS = { map: '%', rows: '%', set: '~', push: '>' } as const
@@ -30,6 +30,27 @@ const [SLICE_BYTES, POP_SLICE_BYTES] = [1024 * 1024, 64 * 1024]
 export interface Pop {
   readonly args: Args
   readonly reply: Reply
+}
+
+/** Replies that many connections send. They are encoded once for each version of RESP. */
+export class SharedReplies extends Aggregate {
+  readonly #encodings: { 2?: Uint8Array; 3?: Uint8Array } = {}
+
+  constructor(replies: readonly Reply[]) {
+    super('sequence', replies)
+  }
+
+  bytesFor(version: 2 | 3): Uint8Array {
+    this.#encodings[version] ??= this.#encode(version)
+    return this.#encodings[version]
+  }
+
+  #encode(version: 2 | 3): Uint8Array {
+    sharedWriter.version = version
+    for (const reply of this.items) sharedWriter.write(reply)
+    const parts = sharedWriter.take(Number.POSITIVE_INFINITY)
+    return parts.length === 1 ? parts[0]! : Buffer.concat(parts)
+  }
 }
 
 export class ReplyWriter {
@@ -124,6 +145,7 @@ export class ReplyWriter {
     else if (reply === OK) this.#ascii('+OK\r\n')
     else if (reply instanceof Status) this.#line('+', reply.text)
     else if (reply instanceof ErrorReply) this.#error(reply)
+    else if (reply instanceof SharedReplies) this.#bytes(reply.bytesFor(this.version))
     else if (reply instanceof Aggregate) this.#aggregate(reply)
     else if (reply instanceof Verbatim) this.#bulk(...this.#verbatim(reply))
     else if (reply instanceof Numeral) this.#numeral(reply)
@@ -236,6 +258,9 @@ export class ReplyWriter {
     this.#partsSize += part.length
   }
 }
+
+/** Its bytes count in the statistics of the connections that send them. */
+const sharedWriter = new ReplyWriter(new Statistics())
 
 /** Writes the line that begins a string or an array, and returns the offset after it. */
 function writeLength(buffer: Buffer, start: number, mark: string, length: number): number {

@@ -1,10 +1,12 @@
 /** The channels and patterns that one connection has subscribed to. */
 
+import type { BroadcastListener, ListenerBatch, ListeningClient } from '../../../base/broadcast-listener.ts'
 import { literalPrefixOf, matchesGlob } from '../../../redis-keyspace/base/glob.ts'
 import { bytesOfName, channelOf, textOfName } from '../../../redis-keyspace/base/names.ts'
 import { Aggregate, type Reply } from '../../../redis-keyspace/base/replies.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
+import { COPIED_BYTES_MAX, SharedReplies } from '../codec/writer.ts'
 import { stringOf } from '../mapping.ts'
 import { KEY_EVENT_CHANNELS, type KeyEvents } from './key-events.ts'
 
@@ -29,18 +31,30 @@ function payloadOf(message: Uint8Array): Uint8Array {
   return payloads.getOrInsertComputed(message, stringOf)
 }
 
+interface Subscription extends BroadcastListener {
+  /** The channel or pattern as the client has sent it. */
+  readonly bytes: Buffer
+}
+
+function pushOf({ kind, bytes }: Subscription, channel: string, payload: Uint8Array): Reply {
+  const names = kind === 'pattern' ? [bytes, bytesOfName(channel)] : [bytes]
+  return new Aggregate('push', [PUSHES[kind], ...names, payload])
+}
+
 export interface Subscriber {
+  /** The version of RESP that the connection speaks. */
+  version(): 2 | 3
   /** Whether the subscriber's user may receive the channel's messages. */
   may(channel: string): boolean
   /** Whether the subscriber's user may see the key, and so may receive its events. */
   maySee(name: string): boolean
-  /** `payload` is the reply's message. It is the same object for all subscribers. */
+  /** `payload` is the reply's message, or its whole encoding. It is the same object for all subscribers. */
   push(reply: Reply, payload: Uint8Array): void
   /** Closes the subscriber's connection. Redis has no other way to tell a subscriber that it has missed messages. */
   drop(reason: string): void
 }
 
-export class Subscriptions {
+export class Subscriptions implements ListeningClient {
   heapBytes = 0
   readonly #services: Sources
   readonly #subscriber: Subscriber
@@ -81,21 +95,17 @@ export class Subscriptions {
     if (this.#all[kind].has(text)) return
     const [own, subscriber] = [Buffer.from(bytes), this.#subscriber]
     const isPattern = kind === 'pattern'
-    const unlisten = this.#services.host.broadcasts.listen({
+    const subscription: Subscription = {
+      bytes: own,
       kind,
       name: isPattern ? GLOB + text : channelOf(own),
       user,
       matches: isPattern ? (channel) => matchesGlob(text, textOfName(channel)) : undefined,
       prefix: isPattern ? /^[^\x80-\xff]*/.exec(literalPrefixOf(text))![0] : undefined,
-      deliver(channel, message) {
-        if (!subscriber.may(channel)) return false
-        const names = isPattern ? [own, bytesOfName(channel)] : [own]
-        const payload = payloadOf(message)
-        subscriber.push(new Aggregate('push', [PUSHES[kind], ...names, payload]), payload)
-        return true
-      },
+      client: this,
       missed: () => subscriber.drop('a subscriber may have missed messages of another node'),
-    })
+    }
+    const unlisten = this.#services.host.broadcasts.listen(subscription)
     const unlistenToKeys = kind === 'shard' ? undefined : this.#listenToKeys(own, isPattern)
     this.heapBytes += subscriptionBytesOf(own)
     this.#all[kind].set(text, () => {
@@ -103,6 +113,29 @@ export class Subscriptions {
       unlisten()
       unlistenToKeys?.()
     })
+  }
+
+  mayRead(channel: string): boolean {
+    return this.#subscriber.may(channel)
+  }
+
+  /** Small messages are encoded once for all subscribers. A large one is not copied, and only gets a head for each. */
+  deliver(batch: ListenerBatch, listeners: readonly Subscription[]): boolean {
+    const subscriber = this.#subscriber
+    if (batch.encoded === undefined && batch.rows.every(([, [, , message]]) => message.length <= COPIED_BYTES_MAX)) {
+      const pushes = batch.rows.map(([i, [channel, , message]]) => pushOf(listeners[i]!, channel, payloadOf(message)))
+      batch.encoded = new SharedReplies(pushes)
+    }
+    if (batch.encoded instanceof SharedReplies) {
+      subscriber.push(batch.encoded, batch.encoded.bytesFor(subscriber.version()))
+      return true
+    }
+    for (const [i, [channel, , message]] of batch.rows) {
+      const payload = payloadOf(message)
+      // A push may have disconnected the subscriber.
+      if (this.size > 0) subscriber.push(pushOf(listeners[i]!, channel, payload), payload)
+    }
+    return true
   }
 
   /** Events are always on, so only a subscription that asks for them by name gets them, and `PSUBSCRIBE *` does not. */
