@@ -13,6 +13,7 @@ import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { ClosedPromise } from '../base/closed-promise.ts'
 import { callersTrace, runIsolated, Tasks } from '../base/handler-context.ts'
+import { isThenable } from '../base/timeouts.ts'
 import type { Pacer } from '../connection/pacer.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import type { Message } from '../message/message.ts'
@@ -112,26 +113,31 @@ export class Broadcaster {
   }
 
   /** Runs a listener's handler in the trace of the message's sender, once the message is valid. */
-  async #handle(
+  #handle(
     message: RequestReplyMessage,
     schema: StandardSchema | undefined,
     handler: (message: Message) => unknown,
-  ): Promise<void> {
+  ): Promise<unknown> | undefined {
     const isReadable = message.areHeadersReadable
     const processing = isReadable ? this.#context.telemetry?.process(message, undefined) : undefined
     const task = this.tasks.begin(processing?.trace ?? (isReadable ? traceOf(message) : undefined))
-    const run = async () => {
-      if (schema !== undefined) {
-        await message.validate(schema, `the broadcast on '${message.topic}'`)
-        if (message.problem !== undefined) throw message.problem
-      }
-      await runIsolated(task, handler, message)
-    }
+    const call = () => runIsolated(task, handler, message)
+    const run =
+      schema === undefined
+        ? call
+        : async () => {
+            await message.validate(schema, `the broadcast on '${message.topic}'`)
+            if (message.problem !== undefined) throw message.problem
+            await call()
+          }
+    let pending: Promise<unknown> | undefined
     try {
-      await (processing === undefined ? run() : processing.run(run))
+      const returned = processing === undefined ? run() : processing.run(run)
+      if (isThenable(returned)) pending = Promise.resolve(returned).finally(() => this.tasks.end(task))
     } finally {
-      this.tasks.end(task)
+      if (pending === undefined) this.tasks.end(task)
     }
+    return pending
   }
 
   async listen(
@@ -335,7 +341,13 @@ class ActiveListener implements Listener {
       if ('bytes' in item) this.#bytes -= MESSAGE_BYTES + item.bytes.length
       try {
         if ('missed' in item) await this.#onMissed(Number.isNaN(item.missed) ? undefined : item.missed)
-        else await this.#handler(new RequestReplyMessage({ ...item, id: '', wallMs: this.#context.clock.wallMs() }))
+        else {
+          const { topic, bytes } = item
+          const wallMs = this.#context.clock.wallMs()
+          const handled = this.#handler(new RequestReplyMessage({ id: '', topic, wallMs, bytes }))
+          // Without a wait, the frame's next message finds the handler idle, and so need not be copied.
+          if (handled !== undefined) await handled
+        }
       } catch (error) {
         this.#context.logger.error('the handler of a listener has failed', { pattern: this.pattern, error })
       }
