@@ -29,10 +29,12 @@ import { ForwardedDelivery } from '../message/forwarded-delivery.ts'
 import { finalReport, reportOf } from '../message/job-report.ts'
 import { type RetrySettings, requeued, type Settlement } from '../message/settlement.ts'
 import { type LeaseHolder, LeaseRenewal, type OpenDelivery } from './lease-renewal.ts'
-import type { Settle, SettleSender } from './settle-sender.ts'
+import { ACK_WAIT_MS, type Settle, type SettleSender } from './settle-sender.ts'
 
 export interface ConsumerSettings extends LeaseSettings {
   readonly prefetch: number
+  /** True for a subscription without a queue name. No other consumer reads its queue, which ends with the session. */
+  readonly isPrivate?: boolean
 }
 
 /** Implemented by the owner of a consumer: a subscription, a receive, or an adapter's consumer. */
@@ -52,6 +54,9 @@ export interface ConsumerCallbacks {
   attached?(): void
 }
 
+/** The acknowledgement of a larger message never waits. */
+const WAITING_ACK_BYTES_MAX = 16 * 1024
+
 const returned: Settlement = { outcome: SettleOutcome.returned, ms: 0 }
 
 export class Consumer implements DeliveryHolder, LeaseHolder {
@@ -67,6 +72,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   readonly #open = new SequenceMap<OpenDelivery>()
   readonly #buffer = new Deque<Delivery>()
   #dispatched = 0
+  /** An upper bound of the acknowledgements that wait to be sent. They still count toward the prefetch. */
+  #waitingAcks = 0
   #lastDelivery = 0
   #isAttached = false
   /**
@@ -260,6 +267,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       else this.#callbacks.buffer(delivery)
     }
     this.#leases.arrived(arrived)
+    this.#limitWaitingAcks()
     this.#callbacks.ready()
   }
 
@@ -305,9 +313,36 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   settleQuietly(delivery: OpenDelivery, settlement: Settlement): void {
     delivery.markSettled()
     this.#release(delivery)
-    this.#settles.add(this.#settleOf(delivery, settlement))
+    const mayWait = this.settings.isPrivate === true && this.#mayWait(delivery as Delivery, settlement)
+    this.#settles.add(this.#settleOf(delivery, settlement), mayWait)
+    if (mayWait) {
+      this.#waitingAcks++
+      this.#limitWaitingAcks()
+    }
     if (delivery instanceof Delivery) this.#settles.trace(delivery, settlement.outcome, undefined)
     this.#afterSettle()
+  }
+
+  /**
+   * Whether nothing waits for this settle in a private queue: no next message of its key, no result, no quota, and no
+   * lease that a blocked event loop could outlast (ADR 100). A node in this process, as in tests, gets it at once.
+   */
+  #mayWait(delivery: Delivery, { outcome }: Settlement): boolean {
+    const { attempt, key, keepsResults, hasQuota, message } = delivery.row
+    return (
+      outcome === SettleOutcome.accepted &&
+      attempt === 1 &&
+      (key ?? keepsResults ?? hasQuota) === undefined &&
+      message.length <= WAITING_ACK_BYTES_MAX &&
+      delivery.confirmedUntilMs - this.#clock.now() > ACK_WAIT_MS + 2 * this.#settles.silence.blockedMsMax
+    )
+  }
+
+  /** Sends the waiting acknowledgements before the cluster has to hold messages back. */
+  #limitWaitingAcks(): void {
+    if (this.#waitingAcks === 0 || 2 * (this.#waitingAcks + this.#open.size) < this.settings.prefetch) return
+    this.#waitingAcks = 0
+    this.#settles.sendSoon()
   }
 
   isOf(settles: object): boolean {

@@ -12,6 +12,7 @@ import type { SettledNotice } from '../../wire/frames/session.ts'
 import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../../wire/frames/settle.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
+import { featureVersions } from '../../wire/machine-version.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Silence } from '../connection/heartbeat.ts'
@@ -42,6 +43,9 @@ export interface SettleCallbacks {
 
 /** The size of one item (a range of settles) in a settle frame, without the text of its error and its job report. */
 const ITEM_BYTES = 34
+
+/** How long an acknowledgement may wait for later ones. A private queue counts as stalled only after five seconds. */
+export const ACK_WAIT_MS = 1_000
 
 interface Waiter {
   readonly settle: Settle
@@ -78,6 +82,9 @@ export class SettleSender {
   readonly #inFlight = new Set<Batch>()
   #lastTag = 0
   #resend = false
+  /** Whether a flush is scheduled for the unsent settles. */
+  #isDue = false
+  #cancelWait: (() => void) | undefined
 
   constructor(context: SessionContext, callbacks: SettleCallbacks) {
     this.#callbacks = callbacks
@@ -109,8 +116,10 @@ export class SettleSender {
     telemetry.settle(operation, message, settled)
   }
 
-  /** Adds a settle whose confirmation no caller awaits. */
-  add(settle: Settle): void {
+  /** Adds a settle whose confirmation no caller awaits. With `mayWait`, it need not be sent in this turn. */
+  add(settle: Settle, mayWait = false): void {
+    if (!mayWait || !this.#context.machineVersion.isInForce(featureVersions.waitingAcks)) this.sendSoon()
+    else this.#cancelWait ??= this.#context.clock.setTimer(ACK_WAIT_MS, () => this.sendSoon())
     if (settle.report !== undefined || settle.error !== undefined) return this.#addAlone(settle)
     const { consumer, delivery, outcome, ms, error } = settle
     const last = this.#items[this.#items.length - 1]
@@ -127,20 +136,30 @@ export class SettleSender {
       last.count++
       return
     }
-    if (last === undefined) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
   }
 
   /** The settle gets an item of its own. The flush merges adjacent items with the same error. */
   #addAlone({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
-    if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, errorName, errorStack, report })
   }
 
   /** Asks the cluster to deliver to a suspended consumer again. The request is an item in the next settle frame. */
   resume(consumer: number): void {
-    if (this.#items.length === 0) this.#context.scheduleFlush()
+    this.sendSoon()
     this.#items.push({ consumer, firstDelivery: 1, count: 0, outcome: SettleOutcome.resumed, ms: 0 })
+  }
+
+  /** Flushes the pending settles at the end of the event-loop turn. */
+  sendSoon(): void {
+    if (!this.#isDue) this.#context.scheduleFlush()
+    this.#isDue = true
+  }
+
+  #endWait(): void {
+    this.#isDue = false
+    this.#cancelWait?.()
+    this.#cancelWait = undefined
   }
 
   /** Flushes the pending settles immediately, and not at the end of the event-loop turn. */
@@ -168,6 +187,7 @@ export class SettleSender {
       this.#resend = false
       for (const { tag, items } of this.#frames.values()) send(this.#encode(tag, items))
     }
+    this.#endWait()
     if (this.#items.length === 0) return
     const items = this.#items.length === 1 ? this.#items : merge(this.#items)
     const batch = this.#nextBatch
@@ -228,6 +248,7 @@ export class SettleSender {
 
   sessionLost(error: MeshError): void {
     const batches = [...this.#inFlight, this.#nextBatch]
+    this.#endWait()
     this.#items = []
     this.#nextBatch = new Batch()
     this.#frames.clear()
@@ -262,6 +283,7 @@ export class SettleSender {
 
   /** Resolves when the cluster has confirmed every settle so far, including unsent ones. */
   async barrier(): Promise<void> {
+    if (this.#items.length > 0) this.sendSoon()
     const batches = this.#items.length === 0 ? [...this.#inFlight] : [...this.#inFlight, this.#nextBatch]
     await Promise.all(batches.map(({ onAnswer }) => new Promise<void>((resolve) => onAnswer.push(resolve))))
   }

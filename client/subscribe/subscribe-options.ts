@@ -106,6 +106,7 @@ export interface SubscribeSettings {
   /** Whether the subscription declares a missing queue, and binds the queue to the pattern. */
   readonly binds: boolean
   readonly queue: string | undefined
+  readonly isPrivate: boolean
   readonly prefetch: number
   readonly concurrency: number
   visibilityTimeoutMs: number
@@ -185,6 +186,7 @@ function settingsOf(
     schema,
     binds,
     queue,
+    isPrivate: queue === undefined,
     prefetch,
     concurrency: integer('concurrency', options.concurrency, prefetch, limits.prefetchMax),
     visibilityTimeoutMs: delay('visibilityTimeoutMs', visibilityTimeoutMs),
