@@ -9,8 +9,8 @@ import path from 'node:path'
 export const foldersByNeed = {
   /** No port and no child process, which test/support/no-ports.ts enforces. `npm test` runs these. */
   nothing: words(`
-    auth checkpointing client config core disk gateway listeners logging machine members memory net peers raft
-    redis-keyspace replica requests storage streams testing wire`),
+    auth checkpointing client config core disk gateway journal listeners logging machine members memory net peers
+    raft redis-keyspace replica requests storage streams testing wire`),
   /** The rules for the repository's own files. `npm run lint` runs these. */
   sources: ['tidy'],
   /** Random or long runs of a simulated cluster or of the whole state machine, with crashes or restarts. */

@@ -221,6 +221,10 @@ const schema = z.strictObject({
   trailingLogBytesMax: bytes(0).default(256 * MIB),
   segmentBytes: bytes(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX).default(32 * MIB),
   diskReserveBytes: bytes(0).optional(),
+  journalBytesMax: bytes(0)
+    .refine((value) => value === 0 || value >= 64 * 1024, 'must be 0 or at least 64 KiB, in bytes')
+    .default(512 * MIB),
+  journalMs: milliseconds(1_000, 366 * 24 * hourMs).default(7 * 24 * hourMs),
   heapBudgetBytes: bytes(0)
     .refine((value) => value === 0 || value >= MIB, 'must be 0 or at least 1 MiB, in bytes')
     .default(0),

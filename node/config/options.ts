@@ -178,6 +178,14 @@ export interface BaseNodeOptions {
    */
   readonly diskReserveBytes?: number | undefined
   /**
+   * The most disk space for the journal, from which the node answers `timeline`. The journal also takes at most a
+   * twentieth of the space that is free above `diskReserveBytes`. 0 disables and deletes it. Any other value must be at
+   * least 64 KiB. Default: 512 MiB.
+   */
+  readonly journalBytesMax?: number | undefined
+  /** How long the journal keeps an event, and with it the text of an error. From 1 second to 366 days. Default: 7 days. */
+  readonly journalMs?: number | undefined
+  /**
    * The budget for the node's JavaScript heap. When 40% of it is in use, the node raises the cluster's memory alarm, and
    * publishes are rejected with `DiskFull`. With 0 the node only warns. It is also the limit of an embedded node's heap,
    * at least 128 MiB, unless the process has `--max-old-space-size`. With `thread: false` the service's objects count

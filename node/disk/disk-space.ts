@@ -50,6 +50,8 @@ export interface DiskSpaceOptions {
   readonly writtenBytes: () => number
   readonly onFull: () => void
   readonly onFreed: () => void
+  /** Called after each poll that has told the free space. */
+  readonly onPolled?: (() => void) | undefined
 }
 
 export class DiskSpace {
@@ -101,6 +103,11 @@ export class DiskSpace {
     return this.#freeBytes
   }
 
+  /** The free space above the reserve, as of the last poll. It may be negative. Undefined like `freeBytes`. */
+  get spareBytes(): number | undefined {
+    return this.#freeBytes === undefined ? undefined : this.#freeBytes - this.#options.reserveBytes()
+  }
+
   start(): void {
     this.#poll()
   }
@@ -136,6 +143,7 @@ export class DiskSpace {
     const { logger, onFull, onFreed } = this.#options
     const reserveBytes = this.#options.reserveBytes()
     this.#freeBytes = freeBytes
+    this.#options.onPolled?.()
     const isFull = freeBytes < (this.#isFull ? (1 + HYSTERESIS) * reserveBytes : reserveBytes)
     if (isFull) onFull()
     if (isFull === this.#isFull) return

@@ -30,6 +30,8 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
   readonly isSealerStalled: () => boolean
   /** Called at each poll that finds this node's disk nearly full. */
   readonly onFull: () => void
+  /** Called after each poll of this node's disk. */
+  readonly onPolled?: () => void
   /** Notifies the other nodes whether this node's disk is nearly full. */
   readonly mesh: Pick<Mesh, 'sendNotes'>
   readonly others: () => readonly string[]
@@ -57,6 +59,7 @@ export class FreeSpace implements SpaceInbox {
         onFull()
         this.#notifyAll(true)
       },
+      onPolled: options.onPolled,
       onFreed: () => this.#notifyAll(false),
     })
     this.peers = new PeerSpace({ clock, electorate })

@@ -61,6 +61,7 @@ import { definitionsOf } from './queries/definitions.ts'
 import { redisUsageOf } from './queries/redis-usage.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { Effect } from './state/effect.ts'
+import type { Recorder } from './state/recorder.ts'
 import type { State, Totals } from './state/state.ts'
 import { grantAllowances } from './state/usage/shares.ts'
 import { BucketView } from './views/bucket.ts'
@@ -118,7 +119,11 @@ export class Machine {
     if (index <= state.appliedIndex) throw new InvariantError(`entry ${index} after entry ${state.appliedIndex}`)
     state.appliedIndex = index
     const entry = readEntry(data)
-    if (entry === undefined || isTooHigh(entry.stamp)) return []
+    if (entry === undefined || isTooHigh(entry.stamp)) {
+      state.recorder?.begin(index, data, state.wallMs, state.timeMs)
+      state.recorder?.end()
+      return []
+    }
     const previousMs = state.timeMs
     state.timeMs = Math.max(state.timeMs, entry.stamp.timeMs)
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
@@ -126,6 +131,8 @@ export class Machine {
     // Do not record term 0, which marks the synthetic entries that `leaveCluster` applies outside of any log.
     if (state.rules.recordsTerms && term > 0) recordEntry(state.terms, term, index, state.wallMs)
     if (state.restoredAtMs === 0) state.restoredAtMs = state.wallMs
+    const { recorder } = state
+    recorder?.begin(index, data, state.wallMs, state.timeMs)
     const context = new ApplyContext(state, index)
     context.spareIds = limits.entryFramesMax - entry.frames
     this.#lastStep = context
@@ -138,6 +145,7 @@ export class Machine {
     if (context.readySuccessors !== undefined) deadLetterSuperseded(context)
     for (context.frame = 0; context.frame < entry.frames; context.frame++) {
       applyFrame(context, this.#group, entry, data)
+      if (recorder !== undefined) recorder.actor = undefined
       continueWork(context)
       if (context.readySuccessors !== undefined) deadLetterSuperseded(context)
     }
@@ -149,6 +157,7 @@ export class Machine {
     for (const [reason, count] of context.deaths ?? []) context.effects.push({ type: 'deadLettered', reason, count })
     for (const [customer, count] of context.deletedDeadLetters ?? [])
       context.effects.push({ type: 'deadLettersDeleted', customer, count })
+    recorder?.end()
     return context.effects
   }
 
@@ -297,6 +306,12 @@ export class Machine {
     this.#state.onReady = onReady
   }
 
+  /** Sets the recorder, which is told of the entries after the last applied one. */
+  record(recorder: Recorder): void {
+    this.#state.recorder = recorder
+    recorder.restored(this.appliedIndex, this.wallMs)
+  }
+
   watchKeys(watcher: KeyWatcher | undefined): void {
     this.#state.keyWatcher = watcher
   }
@@ -347,8 +362,9 @@ export class Machine {
    */
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
-    const { onReady, keyWatcher } = this.#state
-    this.#state = Object.assign(restored.take(), { onReady, keyWatcher })
+    const { onReady, keyWatcher, recorder } = this.#state
+    this.#state = Object.assign(restored.take(), { onReady, keyWatcher, recorder })
+    recorder?.restored(this.appliedIndex, this.wallMs)
     keyWatcher?.missed()
     this.#lastStep = undefined
   }

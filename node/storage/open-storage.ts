@@ -18,6 +18,7 @@ import { decodeMembership, type Entry, type GroupId } from '../../raft/index.ts'
 import { DamagedLogError, IdentityError, isSystemError, StorageFailedError } from './errors.ts'
 import { ensureDirectory } from './files/directories.ts'
 import type { Files } from './files/files.ts'
+import { JournalFiles } from './journal-files.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
 import { quarantine } from './start/quarantine.ts'
 import { findMismatch } from './start/reconcile.ts'
@@ -65,6 +66,7 @@ export interface NodeStorage {
   readonly wal: Wal
   readonly checkpoints: Checkpoints
   readonly streams: StreamFiles
+  readonly journal: JournalFiles
   /** The boot id of this start; higher than those of all earlier starts. */
   readonly bootId: number
   /** The boot id of the previous start, as recorded in the directory; 0 on the first start. */
@@ -258,6 +260,7 @@ class Opening {
       wal,
       checkpoints: this.#checkpoints,
       streams,
+      journal: new JournalFiles(files, join(dataDir, 'journal')),
       bootId: identity.bootId,
       previousBootId: this.#previousBootId,
       report: wal.report,

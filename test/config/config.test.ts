@@ -59,6 +59,8 @@ describe('parseNodeOptions', () => {
       gatewayPendingBytesMax: 67_108_864,
       peerBufferBytesMax: 67_108_864,
       entryCacheBytes: 67_108_864,
+      journalBytesMax: 536_870_912,
+      journalMs: 604_800_000,
       checkpointBytes: 67_108_864,
       trailingLogBytesMax: 268_435_456,
       segmentBytes: 33_554_432,

@@ -153,6 +153,7 @@ export const areas: readonly Area[] = [
   nodeArea('replica', 'machine record-batches storage peers disk', {
     packages: { croner: ['node/replica/cron-times.ts'] },
   }),
+  nodeArea('journal', 'machine storage replica'),
   nodeArea('memory', 'machine replica', { packages: { node: ['node/memory/process-heap.ts'] } }),
   nodeArea('members', 'peers replica'),
   nodeArea('checkpointing', 'machine storage peers replica'),
@@ -162,7 +163,7 @@ export const areas: readonly Area[] = [
   nodeArea('bucket', 'machine storage peers streams', {
     packages: { node: ['node/bucket'], aws4: ['node/bucket/s3'], 'lz4-napi': ['node/bucket/object-format.ts'] },
   }),
-  nodeArea('gateway', 'ws redis-keyspace machine record-batches net replica memory streams', {
+  nodeArea('gateway', 'ws redis-keyspace machine record-batches net replica journal memory streams', {
     packages: { zod: ['node'] },
   }),
   nodeArea('admin', 'machine members', {
@@ -173,7 +174,7 @@ export const areas: readonly Area[] = [
   nodeArea('requests', 'ws machine peers replica gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
   nodeArea(
     'core',
-    'machine storage peers disk replica memory members gateway checkpointing streams bucket admin backup requests',
+    'machine storage peers disk replica journal memory members gateway checkpointing streams bucket admin backup requests',
   ),
   nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
   nodeArea('adapter-shared', 'net listeners', {

@@ -403,6 +403,14 @@ export class AttributeReader {
     return copyText(this.#bytes, this.#startOf(number), this.#endOf(number), to, at)
   }
 
+  /** The offset of the message's key or `dedupId`, as two bytes of length and then UTF-8. 0 if it has none. */
+  textOffsetOf(message: number, isKey: boolean): number {
+    const number = this.#numberIn(isKey ? this.#columns.key : this.#columns.dedupId, message)
+    if (number === undefined) return 0
+    this.#findTexts(number)
+    return this.#textStarts[number]!
+  }
+
   #numberIn(column: number, message: number): number | undefined {
     const value = column === 0 ? 0 : this.#view.getFloat64(column + VALUE_BYTES * message, true)
     return value === 0 ? undefined : value - 1

@@ -20,7 +20,7 @@ const VALUE_BYTES_MAX = 4096
 const VALUES_MAX = 10_000
 
 /** These extension types are followed by a separate MessagePack value with their content, which must be skipped too. */
-const containers: readonly number[] = [Extension.error, Extension.map, Extension.set, Extension.regExp]
+export const containers: readonly number[] = [Extension.error, Extension.map, Extension.set, Extension.regExp]
 const comparable: readonly number[] = [Extension.undefined, Extension.bigint, Extension.date]
 
 /**

@@ -46,6 +46,7 @@ export function applyBackfill(context: ApplyContext, bytes: Uint8Array, view: Da
   const range = { index: context.index, position: messagePosition(context.frame, skipped), count: count - skipped }
   const firstId = { session: logHeader.session(view, at), sequence: logHeader.sequence(view, at) + skipped }
   forgetFailuresById(context.state, group.queue, firstId, range.count)
+  context.state.recorder?.relogged(range, firstId.session, firstId.sequence)
   cursor.takenMs = backfill.publishedMs
   const whole = { ...range, bytes: published.size(skipped, range.count), envelope: envelopeOf(published, 0) }
   enqueueInGroup(context, group, whole, partition, firstBackfilled, removed)

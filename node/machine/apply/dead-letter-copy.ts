@@ -35,6 +35,8 @@ export function applyDeadLetterCopy(context: ApplyContext, backfill: Backfill, c
   const usage = range.metadata?.usage
   state.usage.quotaOwner = usage?.bytes ? quotaOwnerOf(state, usage.quotaOwner) : undefined
   const [logged] = rangesOf(context, copy, 0, 1, true)
+  state.recorder?.relogged(logged!, copy.session, copy.firstSequence)
+  state.recorder?.appended(stream, logged!)
   appendRange(context, stream, partitionFor(stream, copy, 0), logged!, { isDeadLetter: true })
   state.usage.quotaOwner = undefined
 }

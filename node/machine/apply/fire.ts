@@ -71,6 +71,13 @@ function run(
     const { queues } = routed
     if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
     if (new KeyWrites(context.state).reserve(routed, published, 0, undefined, false) !== undefined) return undefined
+    if (state.recorder !== undefined)
+      state.recorder.actor = {
+        id: schedule.id,
+        name: `schedule ${schedule.definition.schedule}`,
+        user: schedule.owner,
+        protocol: '',
+      }
     context.routing -= store(context, routed, published, 0, 1, { ttlMs: schedule.definition.ttlMs })
   }
   return {

@@ -39,6 +39,7 @@ export function applyFrame(context: ApplyContext, group: number, entry: EntryRea
     else context.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
     return
   }
+  if (context.state.recorder !== undefined) context.state.recorder.actor = session
   if (!isOurs) rejectFrame(context, to, logHeader.sequence(view, at), 'a frame of another group or version')
   else if (kind === FrameKind.publish || isExtended) applyPublish(context, session, to, data, view, at, length)
   else if (kind === FrameKind.refusedPublish) applyRefusedPublish(context, session, to, view, at, length)

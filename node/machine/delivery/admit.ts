@@ -99,6 +99,7 @@ export function store(
   const { state } = context
   const { queues, streams } = recipients
   countPublished(state, queues, count, isStored(recipients))
+  state.recorder?.published(published, first, count, messagePosition(context.frame, first), recipients)
   keepListsForSender(state, queues)
   let ranges =
     streams === undefined
@@ -239,6 +240,7 @@ export function finishAppend(
 ): void {
   countSizes(context.state, queues, published, first, count)
   countPublished(context.state, queues, count)
+  context.state.recorder?.published(published, first, count, messagePosition(context.frame, first), { queues })
   keepListsForSender(context.state, queues)
   for (const queue of queues) afterEnqueue(context, queue, count)
 }
@@ -317,6 +319,7 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
   )
   const metadata = withUsage(sized, usageInQueue(state, state.usage.sender, published.size(i)))
   const range = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
+  state.recorder?.published(published, i, 1, range.position, { queues: [queue] })
   context.refused ??= []
   context.refused.push({ queue, range: { ...range, metadata } })
   if (!state.rules.ordersRefusedPublishes) deadLetterRefused(context)

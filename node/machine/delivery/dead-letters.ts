@@ -105,7 +105,7 @@ export function makeDeadLetters(
     return
   }
   const job = needsCheck ? state.flows.at(queue, range) : undefined
-  if (job?.isCancelled) return finishJobs(state, queue, range, 'removed')
+  if (job?.isCancelled) return finishJobs(state, queue, range, 'cancelled')
   if (queue.flowJobs !== undefined && state.rules.resumesFlows) trackFailures(state, queue, range, error)
   const isOfSdk = keepsForSdk(state, failedIn?.protocol)
   const ignoresSetting = deadLetterRefusal(state, queue) !== undefined || (isOfSdk && dropsOnlyByDefault(state, queue))
@@ -216,6 +216,7 @@ function enqueueDead(
   const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false, firstTakenMs: 0 }
   for (const to of queues) {
     const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
+    context.state.recorder?.arrived(to, { index, position, count, metadata })
     const ttlMs = ttlOfDeadLetter(context.state, to, deaths[0]!.reason)
     enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata }, ttlMs)
   }
@@ -242,6 +243,7 @@ export function keepInDefaultQueue(context: ApplyContext, range: MessageRange): 
   const fallback = defaultQueue(context.state)
   if (fallback === undefined) return
   context.state.totals.joined += range.count
+  context.state.recorder?.arrived(fallback, range)
   enqueue(context, fallback, { ...range, ...context.nextOrderKey(range.count) })
 }
 

@@ -19,6 +19,7 @@ import { finishDeliveredJobs } from '../flows/tracking.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { countEndedUnderAlarm } from '../state/dispatch-policy.ts'
 import { recordIfFilled } from '../state/record-creation.ts'
+import type { DeliveryEnd } from '../state/recorder.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
 import { indexDelivery, movesBack, sourceOf } from './detached.ts'
@@ -68,12 +69,18 @@ export function requeueDelivered(
     if (handedOver !== undefined && row === sameEnd) sameEnd = sameRangeEnd(open, handedOver, row, endRow)
     const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRange(handedOver, open.deliveryAt(row)))
     const range = open.rangeAt(row, sameEnd)
+    context.state.recorder?.attempted(consumer, row, row + range.count, deliveryEndOf(how, isHandedOver), how.error)
     if (!isHandedOver) requeue(context, queue, { ...range, attempts: range.attempts - 1 }, how.dueMs, true)
     else if (!context.state.rules.countsFailures) requeue(context, queue, range, how.dueMs)
     else applyFault(context, consumer, row, range, how, firstRow)
     row += range.count
   }
   end(context, consumer, firstRow, endRow, how.why)
+}
+
+function deliveryEndOf({ why, fault }: Return, isHandedOver: boolean): DeliveryEnd {
+  if (!isHandedOver) return 'unhandled'
+  return why === 'released' && fault === 'failure' ? 'failed' : why
 }
 
 /**
@@ -89,6 +96,7 @@ export function removeDelivered(
   error?: ErrorLocation,
 ): void {
   const { open, queue } = consumer
+  context.state.recorder?.attempted(consumer, firstRow, endRow, why, error)
   const isRejected = why === 'rejected' && context.state.rules.countsFailures
   if (consumer.jobs !== undefined && why !== 'dropped') {
     endJobs(context, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'rejected')

@@ -250,6 +250,7 @@ export function enqueueInGroup(
     : undefined
   for (const part of partsAround(range, offset, removed)) {
     cursor.countTaken(queue.backlog.length, part.count, part.bytes)
+    context.state.recorder?.arrived(queue, part)
     enqueueLogged(context, queue, part, undefined, accountOf(context.state, queue.creator), location)
   }
 }

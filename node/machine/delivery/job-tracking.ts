@@ -1,7 +1,7 @@
 /**
  * Forwards each change of a message's state to the two tables that track individual jobs. One table holds flows, and
  * the other holds the dedup ids of unique and debounced jobs. For a queue without such jobs, a call costs only two
- * checks.
+ * checks. The recorder is told here of the messages that leave a queue, since they all pass these functions.
  */
 
 import type { FlowJobState, FlowOutcome } from '../../../wire/model/flow.ts'
@@ -34,6 +34,7 @@ export function noteSuccessor(
 
 /** Updates the tables of flows and unique jobs for a move or redrive. Call it before enqueuing in `target`. */
 export function moveJobs(state: State, queue: Queue, range: MessageRange, target: Queue): void {
+  state.recorder?.left(queue, range, 'moved')
   if (target !== queue) queue.jobIds?.free(range, target.jobIds)
   if (queue.flowJobs !== undefined) moveFlowJobs(state, queue, range, target)
 }
@@ -43,11 +44,13 @@ export function finishJobs(
   state: State,
   queue: Queue,
   range: MessageRange,
-  outcome: FlowOutcome,
+  why: FlowOutcome | 'cancelled',
   deadLetters?: Queue,
 ): void {
+  state.recorder?.left(queue, range, why)
   queue.jobIds?.free(range)
   if (queue.flowJobs === undefined) return
+  const outcome = why === 'cancelled' ? 'removed' : why
   for (const job of jobsIn(state, queue, range)) finishJob(state, job, outcome, deadLetters)
 }
 

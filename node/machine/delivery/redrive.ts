@@ -237,6 +237,7 @@ export function transfer(
   const metadata = moved && reordered(state, queue, target, moved)
   moveJobs(state, queue, range, target)
   const arriving = { index, position, count, attempts: 0, ...orderKey, metadata }
+  state.recorder?.arrived(target, arriving)
   // The timer of a delay queue routes the message again, by its exchange.
   if (!isMove && !metadata?.isDead && destinationAfterDelay(state, target, metadata?.sent) !== undefined)
     postpone(state, target, arriving, 0, undefined)

@@ -105,7 +105,9 @@ function removeNextDescendant(context: ApplyContext, removed: FlowJob<Queue>): n
   if (isThere && handle === undefined && state.rules.resumesFlows) cancelDelivery(context, job)
   const isLast = ++removed.nextRemoval === removed.end
   if (isThere && handle !== undefined) {
-    removeWaiting(state, queue, queue.backlog.find(rangeOfHandle(handle), handle)!)
+    const found = queue.backlog.find(rangeOfHandle(handle), handle)!
+    state.recorder?.left(queue, found.range, 'cancelled')
+    removeWaiting(state, queue, found)
     state.totals.dropped++
     finishJob(state, job, 'removed')
     // Start no separate removal of this job's descendants, since the ancestor's removal covers them.

@@ -130,6 +130,7 @@ export function withholdFromRetry(state: State, queue: Queue, message: MessageRa
   queue.backlog.release(message.metadata, 1)
   if (job.isCancelled) {
     state.totals.dropped++
+    state.recorder?.left(queue, message, 'cancelled')
     finishJob(state, job, 'removed')
   } else blockReleased(state, job, message)
   return true

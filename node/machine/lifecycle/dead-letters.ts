@@ -32,6 +32,7 @@ export function purgeDeadLetters(state: State, queue: Queue, choice: DeadLetterC
     const first = queue.backlog.deadLetters?.firstOf(origin, reason)
     if (first === undefined || !isAllowed(first)) break
     const range = queue.backlog.takeDeadLetters(origin, reason, Math.min(max - count, PURGE_WORK_MAX - work))
+    state.recorder?.left(queue, range, 'purged')
     dropJobsOf(state, queue, range)
     count += range.count
     work += hasKey(range.metadata) ? KEYED_WORK : range.count

@@ -80,10 +80,12 @@ export function endDelay(context: ApplyContext, queue: Queue, range: MessageRang
     return cost
   }
   const { queues } = route
+  state.recorder?.left(queue, range, 'moved')
   for (const to of queues) {
     const kept = storedDestinationOf(state, to) === 'nothing' ? { ...fresh, sent: undefined } : fresh
     const metadata = reordered(state, queue, to, kept)
     const copy = { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata }
+    state.recorder?.arrived(to, copy)
     enqueue(context, to, copy, range.metadata!.ttlMs)
   }
   if (queues.length > 0) state.totals.joined += count * (queues.length - 1)

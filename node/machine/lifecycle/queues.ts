@@ -102,6 +102,7 @@ export function resumeExpiry(state: State, queue: Queue): void {
  * cancels them.
  */
 export function deleteQueue(state: State, queue: Queue): void {
+  state.recorder?.cleared(queue, 'queue')
   countSettings(state, queue, -1)
   // Clear the policies, since a replica restored from a checkpoint has none for a deleted queue.
   queue.policies = undefined
@@ -143,6 +144,7 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
   const { ready, possiblePoison, unrouted } = queue.backlog
   const delayed = queue.backlog.delayed - unrouted
   state.totals.dropped += ready + possiblePoison + delayed + queue.backlog.blocked
+  state.recorder?.cleared(queue, 'waiting')
   dropJobs(state, queue, ['blocked', 'waiting', 'delayed'])
   state.workUnits += queue.backlog.keyRows + (unrouted > 0 ? unrouted + delayed : 0)
   queue.backlog.clear()
@@ -158,6 +160,7 @@ export function purgeReady(state: State, queue: Queue): void {
   const { backlog } = queue
   state.totals.dropped += backlog.ready + backlog.possiblePoison
   state.workUnits += backlog.keyRows
+  state.recorder?.cleared(queue, 'ready')
   dropJobs(state, queue, ['waiting'])
   backlog.clearReady()
   afterPurge(state, queue)

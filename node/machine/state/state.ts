@@ -55,6 +55,7 @@ import type { Stream, StreamGroup } from './objects/stream.ts'
 import type { Totals } from './objects/totals.ts'
 import { Overrides } from './overrides.ts'
 import { Policies } from './policies/table.ts'
+import type { Recorder } from './recorder.ts'
 import { Results } from './results.ts'
 import { Schedules } from './schedules.ts'
 import { StreamDeadLetters } from './stream-dead-letters.ts'
@@ -183,6 +184,8 @@ export class State {
   onReady: ((queue: string) => void) | undefined
   /** Is told of expired and deleted Redis keys. It is not part of the state. */
   keyWatcher: KeyWatcher | undefined
+  /** Is told what happens to messages. It is not part of the state. */
+  recorder: Recorder | undefined
   readonly endpoints = new Endpoints()
   readonly memory = new MemoryAlarm()
   /**

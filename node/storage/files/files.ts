@@ -20,8 +20,11 @@ export interface File {
 }
 
 export interface Files {
-  /** Opens a file for reading and writing. `create` makes an empty file, and fails if there is one. */
-  open(path: string, options?: { readonly create?: boolean }): Promise<File>
+  /**
+   * Opens a file for reading and writing. `create` makes an empty file, and fails if there is one. With `isUnsynced`,
+   * a write may resolve before it is durable.
+   */
+  open(path: string, options?: { readonly create?: boolean; readonly isUnsynced?: boolean }): Promise<File>
   /** The names in a directory, sorted. Rejects when there is no such directory. */
   list(directory: string): Promise<string[]>
   /** Creates the directory, or does nothing if it exists. */

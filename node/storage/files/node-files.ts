@@ -16,8 +16,8 @@ const { O_RDWR, O_CREAT, O_EXCL } = constants
 /** On Windows the flag only asks for write-through, which a drive may ignore. */
 const O_DSYNC = process.platform === 'win32' ? undefined : constants.O_DSYNC
 
-function openFlags(create: boolean): number {
-  return O_RDWR | (O_DSYNC ?? 0) | (create ? O_CREAT | O_EXCL : 0)
+function openFlags(create: boolean, isSynced: boolean): number {
+  return O_RDWR | (isSynced ? (O_DSYNC ?? 0) : 0) | (create ? O_CREAT | O_EXCL : 0)
 }
 
 /** The system calls that an append to the log can wait for. An embedded node makes them outside libuv's pool. */
@@ -70,8 +70,10 @@ function remainder(buffers: readonly Uint8Array[], written: number): Uint8Array[
 class NodeFile implements File {
   readonly #calls: SystemCalls
   readonly #descriptor: number
+  readonly #isSynced: boolean
 
-  constructor(calls: SystemCalls, descriptor: number) {
+  constructor(calls: SystemCalls, descriptor: number, isSynced: boolean) {
+    this.#isSynced = isSynced
     this.#calls = calls
     this.#descriptor = descriptor
   }
@@ -85,7 +87,7 @@ class NodeFile implements File {
       at += written
       rest = remainder(rest, written)
     }
-    if (O_DSYNC === undefined) await this.#calls.fdatasync(this.#descriptor)
+    if (O_DSYNC === undefined && this.#isSynced) await this.#calls.fdatasync(this.#descriptor)
   }
 
   async read(buffer: Uint8Array, position: number): Promise<number> {
@@ -109,7 +111,8 @@ class NodeFile implements File {
 
 const posixFilesOn = (calls: SystemCalls): Files => ({
   async open(path, options) {
-    return new NodeFile(calls, await calls.open(path, openFlags(options?.create === true), 0o640))
+    const isSynced = options?.isUnsynced !== true
+    return new NodeFile(calls, await calls.open(path, openFlags(options?.create === true, isSynced), 0o640), isSynced)
   },
 
   async list(directory) {

@@ -177,12 +177,16 @@ export function releaseCommitted(context: ApplyContext, most: number): number {
     const routed = route(state, topic)
     work += 1 + (routed.cost ?? 0)
     if ('code' in routed) continue
-    for (const queue of routed.queues) enqueueLogged(context, queue, range)
+    for (const queue of routed.queues) {
+      state.recorder?.arrived(queue, range)
+      enqueueLogged(context, queue, range)
+    }
     for (const stream of routed.streams ?? []) {
       // Skip a stream whose Redis entry ids are used up. This happens only if it was bound to the topic during the
       // transaction. Otherwise the Produce request would have been refused.
       if (stream.name === topic || stream.partitions[0]!.isOutOfIds) continue
       const partition = partitionOf(key, 0, stream.partitions.length)
+      state.recorder?.appended(stream, range)
       appendRange(context, stream, partition, range)
     }
   }

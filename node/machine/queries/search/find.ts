@@ -3,6 +3,7 @@ import type { FoundCopy } from '../../../../wire/frames/queries.ts'
 import type { BacklogPart } from '../../backlog/backlog-snapshot.ts'
 import type { DeadLetterRecord } from '../../backlog/message-metadata.ts'
 import type { MessageRange } from '../../backlog/order-key.ts'
+import type { RecordedActor } from '../../state/recorder.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../../state/state.ts'
 import { type LogPositions, messagesAt } from '../queued-messages.ts'
 import { wallOf } from '../stats.ts'
@@ -40,6 +41,30 @@ export function* findCopies(state: State, wanted: LogPositions): Generator<undef
     )
     if (--left > 0) yield
   }
+  return copies
+}
+
+/** A copy in a known queue. `holder` is the session of the consumer that has it, unless that is an SQS receive. */
+export type QueuedCopy = Whereabouts & {
+  readonly origin: string | undefined
+  readonly holder?: RecordedActor | undefined
+}
+
+/** Finds the copies of one message in the queue with this name and id. A dead letter names the queue that it came from. */
+export function copiesInQueue(state: State, name: string, id: number, index: number, position: number): QueuedCopy[] {
+  const queue = state.queues.get(name)
+  if (queue?.id !== id || queue.length === 0) return []
+  const copies: QueuedCopy[] = []
+  const add = (range: MessageRange, whereabouts: Omit<QueuedCopy, 'origin'>) => {
+    const origin = range.metadata?.isDead ? range.metadata.deaths[0]?.queue : undefined
+    if (position >= range.position && position < range.position + range.count) copies.push({ ...whereabouts, origin })
+  }
+  const search = searchOfEntry(index, [position])
+  queue.backlog.search(search, (range, part, dueMs) => add(range, waitingIn(state, part, dueMs)))
+  searchDeliveries(holdersOf(state, queue), search, (range, consumer, row) => {
+    const holder = consumer.isSqsReceive ? undefined : consumer.session
+    add(range, isHeld(consumer, row) ? { ...holdingAt(state, consumer, row), holder } : { state: 'waiting' })
+  })
   return copies
 }
 

@@ -63,6 +63,7 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   // `enqueueLogged` keeps the pushed messages behind any that an earlier LMOVE of this pipeline has added.
   const isToFront = end !== queue.pushedAt && controlsQueue(state, scope.session, name)
   const isOneByOne = isToFront || countsBytes(state, queue) || hasDiskQuota(state, state.usage.quotaOwner)
+  state.recorder?.published(frame, message, count, messagePosition(context.frame, message), { queues: [queue] })
   for (const range of rangesOf(context, frame, message, count, isOneByOne))
     scope.pushed.push(
       enqueueLogged(context, queue, range, isToFront ? nextFrontKey(scope, queue) : undefined, state.usage.sender),

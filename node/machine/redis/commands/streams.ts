@@ -11,6 +11,7 @@ import { declareStream } from '../../commands/streams/streams.ts'
 import { enqueueLogged } from '../../delivery/groups.ts'
 import { countsBytes } from '../../delivery/overflow.ts'
 import { appendRange, applyRetention, partitionFor, rangesOf } from '../../delivery/streams.ts'
+import { messagePosition } from '../../entry/entry.ts'
 import { deleteQueue } from '../../lifecycle/queues.ts'
 import { route } from '../../routing/route.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -59,6 +60,10 @@ export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<
   if (state.rules.refusesLockOuts) keyStateOf(stream).activeUntilMs = state.timeMs + REDIS_CLIENT_ACTIVE_MS
   const { queues, streams = [] } = othersOf(state, name)
   const isOneByOne = streams.length > 0 || queues.some((queue) => countsBytes(state, queue))
+  state.recorder?.published(frame, message, count, messagePosition(context.frame, message), {
+    queues,
+    streams: [stream, ...streams],
+  })
   let done = 0
   for (const range of rangesOf(context, frame, message, count, isOneByOne)) {
     appendRange(context, stream, 0, range, { id: first + BigInt(done) })
