@@ -31,6 +31,7 @@ import type { ClientSession } from '../gateway/client-session.ts'
 import { DeadLetterCopies } from '../gateway/dead-letter-copies.ts'
 import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
+import { Journal } from '../journal/journal.ts'
 import { encodeNodeCommand, NODES_MAX } from '../machine/index.ts'
 import { AddressBook } from '../members/address-book.ts'
 import { BootstrapGuard } from '../members/bootstrap-guard.ts'
@@ -71,6 +72,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly mesh: Mesh
   readonly space: FreeSpace
   readonly replica: Replica
+  readonly journal: Journal
   readonly memory: AlarmReporter
   readonly heap: NodeCoreOptions['heap']
   readonly dataLossGuard: DataLossGuard
@@ -138,6 +140,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
     this.bootstrapGuard = new BootstrapGuard({ ...options, identity: storage.identity, onFatal: this.#onFatal })
     this.replica = this.#makeReplica()
+    this.journal = this.#makeJournal()
     this.memory = new AlarmReporter({
       clock: options.clock,
       logger: config.logger,
@@ -219,6 +222,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       unsealedBytes: () => this.segments.unsealedBytes,
       isSealerStalled: () => this.segments.isStalled,
       onFull: () => this.checkpointing.reclaimSpace(),
+      onPolled: () => this.journal.trim(),
     })
   }
 
@@ -245,6 +249,21 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       onFatal: this.#onFatal,
     }
     return new Replica(options, this)
+  }
+
+  #makeJournal(): Journal {
+    const { clock, config, storage } = this.#options
+    return new Journal({
+      clock,
+      wallNow: () => this.replica.wallNow(),
+      logger: config.logger,
+      machine: this.replica.machine,
+      files: storage.journal,
+      incarnation: storage.identity.incarnation,
+      bytesMax: config.journalBytesMax,
+      keptMs: config.journalMs,
+      spareBytes: () => this.space.disk.spareBytes,
+    })
   }
 
   #makeSegments(): StreamSegments {
@@ -373,7 +392,10 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       log,
       compact: (plan) => wal.compact(plan),
       erasure: { wal, topics: () => erasedTopics(machine.streams) },
-      snapshot: () => this.replica.snapshot(machine.checkpointInSteps()),
+      snapshot: () => {
+        this.journal.endBlock()
+        return this.replica.snapshot(machine.checkpointInSteps())
+      },
       machine,
       answerBucket: (query) => this.bucket.members.answer(query),
       answerMember: async (query) => ({ what: 'member', value: await this.members.answer(query) }),
@@ -594,6 +616,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.space.start()
     this.memory.start()
     this.segments.start()
+    this.journal.start()
     this.replica.start()
     this.checkpointing.start()
     this.#divergenceGuard.start()
@@ -638,6 +661,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     await this.gateway.stop()
     if (!hasFailed) await this.checkpointing.finish()
     this.#leaveMesh()
+    await this.journal.stop()
   }
 
   /**

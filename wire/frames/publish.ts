@@ -313,6 +313,29 @@ export class PublishFrame {
     return logHeader.session(this.#view, this.#at)
   }
 
+  get firstSequence(): number {
+    return logHeader.sequence(this.#view, this.#at)
+  }
+
+  /** The bytes that the frame is a part of, for reading it in place with `offsetOf` and `textOffsetOf`. */
+  get bytes(): Uint8Array {
+    return this.#bytes
+  }
+
+  get view(): DataView {
+    return this.#view
+  }
+
+  /** Where message `i` begins. With `count`, it is where the last message ends. */
+  offsetOf(i: number): number {
+    return this.#messages + (i === 0 ? 0 : this.#end(i - 1))
+  }
+
+  /** The offset of the key or `dedupId` of message `i`, as two bytes of length and then UTF-8. 0 if it has none. */
+  textOffsetOf(i: number, isKey: boolean): number {
+    return this.#attributes?.textOffsetOf(i, isKey) ?? 0
+  }
+
   /** The deliveries that the frame acknowledges or rejects. Undefined if the frame is not a transaction. */
   get acks(): ReadDeliveryAck[] | undefined {
     return this.#acks === undefined ? undefined : readAcks(this.#view, this.#acks)

@@ -14,7 +14,7 @@ import { isEmptyAt, needsRenewal } from '../queries/polls.ts'
 import { QueueView } from '../queries/queue-view.ts'
 import { locateCopies } from '../queries/queued-messages.ts'
 import { nextBackfilledEntries, nextEntriesOf } from '../queries/search/entries.ts'
-import { findCopies } from '../queries/search/find.ts'
+import { copiesInQueue, findCopies } from '../queries/search/find.ts'
 import { queueInfoOf, statsOf, statsWithoutBindingsOf } from '../queries/stats.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
@@ -46,6 +46,7 @@ export class QueuesView extends View {
   readonly holdsDedupId = this.#byName(holdsDedupId)
   readonly flowPage = this.query(flowPageOf)
   readonly find = this.query(findCopies)
+  readonly copiesIn = this.query(copiesInQueue)
   readonly nextBackfilledEntries = this.query(nextBackfilledEntries)
   readonly keepsDeadLetters = this.query(keepsDeadLetters)
   readonly mayHaveDeadLettersOf = this.query(mayHaveDeadLettersOf)
