@@ -310,6 +310,7 @@ export class Node {
       sendBudget: this.#core.gateway.sendBudget,
       openBytesMax: withinHeap(OPEN_BYTES_MAX, config.heapBudgetBytes),
       actAs: (...call) => this.#httpClients.actAs(...call),
+      serviceOf: (topic) => this.#core.replica.machine.sessions.serviceOf(topic),
       countRefused: (code) => this.#core.gateway.traffic.countRefused(code, 1),
     })
     this.#listeners = [

@@ -42,3 +42,10 @@ export class MemoryBudget {
     if (bytes < 0 && this.#waiters.length > 0) for (const waiter of this.#waiters.splice(0)) nextTick(waiter)
   }
 }
+
+/** Adds to the bytes that `key` holds of a budget. A key that holds none is removed. */
+export function addTo(bytesOf: Map<string, number>, key: string, bytes: number): void {
+  const sum = (bytesOf.get(key) ?? 0) + bytes
+  if (sum === 0) bytesOf.delete(key)
+  else bytesOf.set(key, sum)
+}

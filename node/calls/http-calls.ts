@@ -4,16 +4,22 @@
  */
 import type { Client } from '../../client/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
+import { topicProblem } from '../../wire/model/names.ts'
+import { hasClaims } from '../../wire/model/permissions/principal.ts'
 import { errorFieldsOf } from '../adapters/shared/call-errors.ts'
 import { type CallRoutes, type Exchange, readName, setChallenge } from '../admin/index.ts'
 import { identityOf, type User } from '../auth/access.ts'
+import { addTo } from '../base/memory-budget.ts'
 import { Call, type CallOptions } from './call.ts'
 import { statusOfCall } from './errors.ts'
 import { jobRoute, sendRoute } from './jobs.ts'
 import { requestRoute } from './request.ts'
 import { checkParameters, type Route } from './route.ts'
 
-/** The memory of all open calls on a node. One identity gets at most half of what the others leave. */
+/**
+ * The memory of all open calls on a node. An identity's calls to one service or queue get at most half of what all other
+ * calls leave, so that one that hangs does not stop them. All its calls get three quarters, and a customer's half.
+ */
 export const OPEN_BYTES_MAX = 256 * 1024 * 1024
 /** What an open call counts besides its headers and its body. */
 const CALL_BYTES = 16 * 1024
@@ -31,6 +37,8 @@ export interface HttpCallsOptions extends CallOptions {
   actAs<T>(user: User, use: (client: Client) => Promise<T>, sendsJob: boolean): Promise<T>
   /** Counts a job that was rejected before it was sent to the cluster. */
   countRefused(code: ErrorCode): void
+  /** The pattern of the topic's responders, so that a service with many topics counts as one. */
+  serviceOf(topic: string): string
   readonly openBytesMax?: number
 }
 
@@ -39,7 +47,8 @@ export class HttpCalls implements CallRoutes {
   /** Each open call, and what tells its route of a stop. */
   readonly #open = new Map<Call, AbortController>()
   readonly #unsubmitted = new Set<Promise<void>>()
-  readonly #bytesOf = new Map<string, number>()
+  readonly #ofIdentity = new Map<string, number>()
+  readonly #ofTarget = new Map<string, number>()
   #bytes = 0
   #isStopping = false
   #isDraining = false
@@ -63,9 +72,10 @@ export class HttpCalls implements CallRoutes {
       this.#unsubmitted.delete(submission.promise)
       submission.resolve()
     }
-    let [heldBytes, isSent] = [0, false]
+    const identity = identityOf(user)
+    let [heldBytes, isSent, target] = [0, false, '']
     const hold = (bytes: number) => {
-      this.#take(user, bytes)
+      this.#take(identity, target, bytes)
       heldBytes += bytes
     }
     const withClient = <T>(use: (client: Client) => Promise<T>) => {
@@ -83,9 +93,10 @@ export class HttpCalls implements CallRoutes {
     try {
       if (refusal !== undefined) throw refusal
       if (this.#isDraining) throw new MeshError('Draining', 'the node is about to stop', { outcome: 'not-applied' })
-      hold(request.rawHeaders.reduce((bytes, { length }) => bytes + length, CALL_BYTES + url.href.length))
       checkParameters(route, url.searchParams)
       const names = readNames(name, route, parts)
+      target = `${identity}\n${this.#targetOf(user, route, names[0]!)}`
+      hold(request.rawHeaders.reduce((bytes, { length }) => bytes + length, CALL_BYTES + url.href.length))
       await route.serve({ call, names, stopping: stopping.signal, withClient, hold, submitted })
     } catch (thrown) {
       if (!(thrown instanceof MeshError)) throw thrown
@@ -99,7 +110,7 @@ export class HttpCalls implements CallRoutes {
     submitted()
     await call.closed
     this.#open.delete(call)
-    this.#add(identityOf(user), -heldBytes)
+    this.#add(identity, target, -heldBytes)
   }
 
   /**
@@ -135,19 +146,22 @@ export class HttpCalls implements CallRoutes {
     call.sendJson(statusOfCall(error), value)
   }
 
-  #take(user: User, bytes: number): void {
-    const { openBytesMax = OPEN_BYTES_MAX } = this.#options
-    const identity = identityOf(user)
-    if ((this.#bytesOf.get(identity) ?? 0) + bytes > openBytesMax - this.#bytes - bytes)
-      throw new MeshError('Overloaded', 'too many calls over HTTP are open on this node; try again')
-    this.#add(identity, bytes)
+  #targetOf({ principal = '' }: User, route: Route, name: string): string {
+    if (hasClaims(principal)) return ''
+    return route === requestRoute && topicProblem(name) === undefined ? this.#options.serviceOf(name) : `#${name}`
   }
 
-  #add(identity: string, bytes: number): void {
-    const own = (this.#bytesOf.get(identity) ?? 0) + bytes
+  #take(identity: string, target: string, bytes: number): void {
+    const left = (this.#options.openBytesMax ?? OPEN_BYTES_MAX) - this.#bytes - bytes
+    if ((this.#ofTarget.get(target) ?? 0) + bytes > left || (this.#ofIdentity.get(identity) ?? 0) + bytes > 3 * left)
+      throw new MeshError('Overloaded', 'too many calls over HTTP are open on this node; try again')
+    this.#add(identity, target, bytes)
+  }
+
+  #add(identity: string, target: string, bytes: number): void {
     this.#bytes += bytes
-    if (own === 0) this.#bytesOf.delete(identity)
-    else this.#bytesOf.set(identity, own)
+    addTo(this.#ofIdentity, identity, bytes)
+    addTo(this.#ofTarget, target, bytes)
   }
 }
 

@@ -22,6 +22,11 @@ import { View } from './view.ts'
 export class SessionsView extends View {
   /** The responders to a topic, in the order of their ids. The array is the same object until any listener changes. */
   readonly listeners = this.query(listenersOf)
+  /** The pattern of the topic's first responder. Empty if it has none. */
+  readonly serviceOf = this.query((state, topic: string) => listenersOf(state, topic)[0]?.pattern ?? '')
+  readonly exclusiveQueuesOf = this.query((state, id: number) =>
+    Array.from(state.sessions.get(id)?.exclusiveQueues ?? [], ({ name }) => name),
+  )
   readonly detachedListeners = this.query(detachedListenersOf)
   readonly allListeners = this.query(allListeners)
   readonly senderOf = this.query(senderOf)

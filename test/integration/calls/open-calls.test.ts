@@ -25,7 +25,8 @@ async function start({ openBytesMax = 2 ** 30, loginMs = LOGIN_MS } = {}) {
     acted++
     return use(root)
   }
-  const calls = new HttpCalls({ access, clock, sendBudget, actAs, countRefused: () => {}, openBytesMax })
+  const serviceOf = (topic: string) => topic.split('.')[0]!
+  const calls = new HttpCalls({ access, clock, sendBudget, actAs, countRefused: () => {}, serviceOf, openBytesMax })
   const deadlineMs = clock.now() + loginMs
   const server = createServer((request, response) => {
     const user = { kind: 'user', name: request.headers.from ?? 'ann', proof: FORMER_LOGIN, deadlineMs } as const
@@ -75,6 +76,33 @@ it('gives one caller at most half of the memory for open calls, and frees it whe
   released.resolve(1)
   expect((await Promise.all(open)).map(({ status }) => status)).toEqual([200, 200, 200])
   await eventually(async () => (await post('ann')).ok)
+})
+
+it("leaves room for a caller's other services while one hangs, and for other callers while all hang", async () => {
+  const { root, http } = await start({ openBytesMax: 1_000_000 })
+  let begun = 0
+  const released = Promise.withResolvers<number>()
+  await root.respond('*.*', () => {
+    begun++
+    return released.promise
+  })
+  await root.respond('fast', () => 1)
+  const open: Promise<Response>[] = []
+  async function fill(service: string): Promise<number> {
+    for (let count = 0; ; count++) {
+      let isRefused = false
+      const before = begun
+      open.push(http.post(`/request/${service}.${count}`).finally(() => (isRefused = true)))
+      await eventually(() => isRefused || begun > before)
+      if (isRefused) return count
+    }
+  }
+  expect(await fill('a')).toBe(30)
+  expect(await read(http.post('/request/fast'))).toEqual([200, 1])
+  expect([await fill('b'), await fill('c')]).toEqual([15, 0])
+  expect(await read(http.post('/request/fast', '1', { from: 'bob' }))).toEqual([200, 1])
+  released.resolve(1)
+  await Promise.all(open)
 })
 
 it('holds a stream back while its caller does not read, and ends it when the send budget is full', async () => {
