@@ -139,6 +139,7 @@ export function sessionViewOf({ gateway, replica, members }: NodeCore, id: numbe
   return {
     allows,
     may: (need, name) => gateway.session(id)?.may(need, name) === true,
+    exclusiveQueues: () => machine.sessions.exclusiveQueuesOf(id),
     queueInfo: lookup('queueInfo', queues.info),
     queueStats: lookup('queueStats', queues.statsWithoutBindings),
     isEmpty: lookup('isEmpty', (name) => queues.isEmptyAt(name, replica.wallNow())),

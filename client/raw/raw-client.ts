@@ -111,6 +111,16 @@ export class RawClient {
     return RawResponder.open(this.#session.responders, pattern, options, handler)
   }
 
+  /** Whether a responder of this client has a stream that its caller is still reading. */
+  get hasUnreadStreams(): boolean {
+    return this.#session.responders.incoming.open.all().some(({ stream, cancelledBy }) => stream && !cancelledBy)
+  }
+
+  /** Resolves when the responders have no open request, as after the client has closed, or after `timeoutMs`. */
+  untilAnswered(timeoutMs: number): Promise<void> {
+    return within(this.#context.clock, timeoutMs, this.#session.responders.incoming.open.drained())
+  }
+
   /** The time until a request's deadline, by the clock that has set the deadline. */
   msUntil(deadline: Date): number {
     return Math.floor(deadline.getTime() - this.#context.clock.wallMs())

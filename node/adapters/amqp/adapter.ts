@@ -67,6 +67,7 @@ class AmqpHandler implements ProtocolHandler {
       localReplies,
       auditOf,
       countRefused,
+      hasRoom: () => !host.isDiskFull() && host.memoryLevel() === 'none',
       streamBuffers: new StreamBuffers(),
       pendingWrites: new PendingWrites(),
       requestPatterns: host.options.requests ?? [],
@@ -127,6 +128,7 @@ class AmqpHandler implements ProtocolHandler {
       connect: (login, name) => logIn(socket, login, name, { describeAmqp: () => connection.describe(socket) }),
       isCertificateTrusted: identity && (() => this.#host.isTrusted(identity)),
       principalOf: (client) => this.#host.principalOf(RawClient.of(client).session),
+      exclusiveQueuesOf: (client) => this.#host.viewOf(RawClient.of(client).session).exclusiveQueues(),
       throttleOf: (client) => this.#host.throttleOf(RawClient.of(client).session),
       updateSecret: async (client, secret) => {
         const { session } = RawClient.of(client)

@@ -27,6 +27,8 @@ export interface ChannelContext {
   readonly uncommitted: MemoryBudget
   readonly requestMemory: RequestMemory
   readonly deletions: PendingDeletions
+  /** Aborts when all channels have closed with their connection. */
+  readonly connectionClosed: AbortSignal
   /** Whether the connection can still send data to the client. */
   readonly isConnected: boolean
   /** True if the channel is about to close or the client has disconnected, so a delivery would only be discarded. */

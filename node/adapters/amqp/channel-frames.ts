@@ -16,7 +16,15 @@ import { isFromWorker } from './mapping/request-names.ts'
 export interface ChannelFramesContext
   extends Pick<
     ChannelContext,
-    'clock' | 'client' | 'user' | 'host' | 'supportsCancelNotify' | 'uncommitted' | 'requestMemory' | 'deletions'
+    | 'clock'
+    | 'client'
+    | 'user'
+    | 'host'
+    | 'supportsCancelNotify'
+    | 'uncommitted'
+    | 'requestMemory'
+    | 'deletions'
+    | 'connectionClosed'
   > {
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
   /** Whether the client is connected and the node has not sent `connection.close`. */
@@ -225,6 +233,7 @@ export class ChannelFrames {
       uncommitted,
       requestMemory: this.#context.requestMemory,
       deletions,
+      connectionClosed: this.#context.connectionClosed,
       get isConnected() {
         return isConnected()
       },

@@ -30,6 +30,8 @@ export interface ChannelServices
   readonly unknown: UnknownArguments
   /** The option `amqp.requests`. */
   readonly requestPatterns: readonly string[]
+  /** False while the disks or the memory are full. */
+  readonly hasRoom: () => boolean
 }
 
 /**
@@ -81,7 +83,10 @@ export class Channel implements ReceivingChannel {
     const mayWrite = (queue: string) => services.viewOf(this.#raw.session).may('write', queue)
     this.#publisher = new Publisher(context, this.#raw, publicFacts, this.#replies, localReplies, mayWrite)
     const parts = { publisher: this.#publisher, consumers: this.#consumers, replyAddress: this.#replies, requestQueues }
-    this.#unstored = new UnstoredPublishes(context, this.#raw, services.replyStreams, parts)
+    this.#unstored = new UnstoredPublishes(context, this.#raw, services.replyStreams, {
+      ...parts,
+      hasRoom: services.hasRoom,
+    })
   }
 
   isUnstored(publish: Publish): boolean {

@@ -29,6 +29,7 @@ import { AmqpError } from './codec/errors.ts'
 import { FrameType } from './codec/frame-reader.ts'
 import { nameOf, numbersOf } from './codec/methods.ts'
 import type { Method, MethodName, Table } from './codec/types.ts'
+import { endSession } from './ended-streams.ts'
 import { hasCode } from './errors.ts'
 import { FrameStream } from './frame-stream.ts'
 import { Heartbeats } from './heartbeats.ts'
@@ -79,13 +80,14 @@ export interface ConnectionOptions {
   readonly connect: (login: Login, name: string) => Promise<Client>
   readonly isCertificateTrusted?: (() => Promise<boolean>) | undefined
   readonly principalOf: (client: Client) => string | undefined
+  readonly exclusiveQueuesOf: (client: Client) => readonly string[]
   readonly throttleOf: (client: Client) => Throttle | undefined
   /** Replaces the provider's token with which the client has logged in. Rejects with MeshError. */
   readonly updateSecret: (client: Client, secret: string) => Promise<void>
 }
 
 export class AmqpConnection {
-  /** Resolves when the socket is closed and the client's consumers and deliveries are released. */
+  /** Resolves when the socket is closed and the client's session has ended. */
   readonly ended: Promise<void>
   readonly #options: ConnectionOptions
   readonly #stream: FrameStream
@@ -97,6 +99,7 @@ export class AmqpConnection {
   readonly #requestMemory: RequestMemory
   readonly #uncommitted = new MemoryBudget(UNCOMMITTED_BYTES_MAX)
   readonly #deletions: PendingDeletions = { count: 0 }
+  readonly #closed = new AbortController()
   #agreement: Agreement | undefined
   #throttle: Throttle | undefined
   #heartbeats: Heartbeats | undefined
@@ -115,6 +118,7 @@ export class AmqpConnection {
   #hasAcquired = false
   #channelsClosed: Promise<void> | undefined
   #released: Promise<void> | undefined
+  #sessionClosed: Promise<void> | undefined
 
   /** The client must already have sent the protocol header on this socket. */
   constructor(socket: Duplex, options: ConnectionOptions) {
@@ -128,7 +132,7 @@ export class AmqpConnection {
       this.#cancelBlockedTimer()
       this.#heartbeats?.stop()
       this.#largeBodies.close()
-      return this.#release()
+      return this.#release().then(() => this.#sessionClosed)
     })
     this.#stream = new FrameStream(socket, FRAME_MAX, clock, {
       sendBudget: options.sendBudget,
@@ -415,6 +419,7 @@ export class AmqpConnection {
       uncommitted: this.#uncommitted,
       requestMemory: this.#requestMemory,
       deletions: this.#deletions,
+      connectionClosed: this.#closed.signal,
       stream,
       isConnected: () => stream.isConnected && !this.#isClosing,
       openChannel: this.#options.openChannel,
@@ -527,7 +532,13 @@ export class AmqpConnection {
   /** Never rejects. */
   #release(): Promise<void> {
     this.#channelsClosed ??= this.#closeChannels()
-    this.#released ??= this.#channelsClosed.then(() => this.#negotiation.client?.close())
+    this.#released ??= this.#channelsClosed.then(() => {
+      this.#closed.abort()
+      const { client } = this.#negotiation
+      const end = client && endSession(client, this.#options.exclusiveQueuesOf)
+      this.#sessionClosed = end?.closed
+      return end?.released
+    })
     return this.#released
   }
 

@@ -55,7 +55,7 @@ export interface PublicFacts {
   hashesHeader(name: string): boolean
 }
 
-export type ViewMember = Exclude<keyof SessionView, 'allows' | 'may'>
+export type ViewMember = Exclude<keyof SessionView, 'allows' | 'may' | 'exclusiveQueues'>
 
 /**
  * The part of the replica that one session may read. If the session lacks the permission for a name, lookups return
@@ -66,6 +66,8 @@ export interface SessionView {
   /** Whether the session has permission to call this view's method `member` for this name. */
   allows(member: ViewMember, name: string): boolean
   may(need: PermissionNeed, name: string): boolean
+  /** The queues that are exclusive to this session. */
+  exclusiveQueues(): string[]
 
   queueInfo(name: string): QueueInfo | undefined
   /** Takes longer than `queueInfo`, since it counts the consumers. */

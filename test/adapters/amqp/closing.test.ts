@@ -189,6 +189,7 @@ it('a close fails if a publish without a confirm was lost', async () => {
     streamBuffers: new StreamBuffers(),
     pendingWrites: new PendingWrites(),
     requestPatterns: [],
+    hasRoom: () => true,
     replyStreams: { node: 'n1', open: new Map() },
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),

@@ -102,6 +102,7 @@ beforeAll(async () => {
           sendBudget: new SendBudget(clock),
           handshakeTimeoutMs,
           principalOf: () => '',
+          exclusiveQueuesOf: () => [],
           throttleOf: () => undefined,
           updateSecret: async () => {},
           connect: (_, name) => node.connect({ name, token: '', reconnect: false, logger: false }),

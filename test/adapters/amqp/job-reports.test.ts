@@ -115,12 +115,19 @@ it('a report that is committed after its job was settled takes no memory', () =>
   const budget = new MemoryBudget(2 ** 20)
   const reports = new JobReports(budget)
   const publication = { content: { body: bytesOf('printed') }, properties: json } as never
-  const job = new ForwardedDelivery({ delivery: 1 } as never, undefined as never)
+  const job = new ForwardedDelivery({ delivery: 1, keepsResults: true } as never, undefined as never)
   reports.keep(job, publication)
   expect(budget.bytes).toBeGreaterThan(0)
   job.markSettled()
   reports.forget(job)
   reports.keep(job, publication)
+  expect(budget.bytes).toBe(0)
+})
+
+it('a result for a queue that keeps none takes no memory, as in the SDK', () => {
+  const budget = new MemoryBudget(2 ** 20)
+  const job = new ForwardedDelivery({ delivery: 1 } as never, undefined as never)
+  new JobReports(budget).keep(job, { content: { body: bytesOf('printed') }, properties: json } as never)
   expect(budget.bytes).toBe(0)
 })
 

@@ -1,12 +1,16 @@
 /** Request queues on a node with full disks or a small heap, and with clients that stop reading. */
 import { once } from 'node:events'
+import { rmSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import amqp, { type Channel } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import type { MeshError } from '../../../client/index.ts'
+import { Node } from '../../../node/server.ts'
+import { nodeFiles } from '../../../node/storage/files/node-files.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { freePorts, realDiskFolder } from '../../support/place.ts'
 import { NO_DELAY } from './rabbit.ts'
 import { bytesOf, caller, echo, HOUR_MS, inbox, jsonIn, REPLY_TO, roundTrip } from './rpc.ts'
 
@@ -54,6 +58,32 @@ describe('With full disks', () => {
       channel.ack(reply)
     }
     await roundTrip(channel)
+  })
+
+  it('a reply without a consumer on its node waits until there is room', async () => {
+    let free = 0
+    const files = Object.assign(Object.create(nodeFiles), { freeBytes: async () => free })
+    const dataDir = realDiskFolder()
+    const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+    const options = { id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir, amqp: { listen: '127.0.0.1:0' } }
+    const node = await Node.start({ ...options, logger: false }, { files })
+    closeAfterTest({ close: () => node.stop().then(() => rmSync(dataDir, { recursive: true })) })
+    const open = async () => {
+      const connection = await amqp.connect(`amqp://127.0.0.1:${node.adapterPorts.amqp}`, NO_DELAY)
+      return await connection.on('error', () => {}).createChannel()
+    }
+    await untilFull(await open())
+    const [worker, channel] = [await open(), await open()]
+    await echo(worker, 'amq.request.price')
+    await channel.assertQueue('replies')
+    for (const price of [21, 22]) channel.sendToQueue('amq.request.price', bytesOf(price), { replyTo: 'replies' })
+    // This reply is refused after the other two, and then goes to its consumer.
+    const call = await caller(channel, (await channel.assertQueue('', { exclusive: true })).queue, false)
+    await call('amq.request.price', bytesOf(0))
+    free = 2 ** 40
+    await eventually(async () => (await channel.checkQueue('replies')).messageCount === 2)
+    const replies = await inbox(channel, 'replies')
+    expect([jsonIn(await replies.next()), jsonIn(await replies.next())]).toEqual([21, 22])
   })
 
   it('a reply reaches one present consumer on another connection, if the caller may write to its queue', async () => {
@@ -141,5 +171,11 @@ it('a small heap has a smaller budget for waiting requests and open calls', asyn
   const refusing = call('amq.request.silent', bytesOf(0), { expiration: HOUR_MS })
   for (let i = 0; i < 300; i++) void call('amq.request.silent', bytesOf(i), { expiration: HOUR_MS })
   expect(jsonIn(await refusing).err).toMatchObject({ code: 'Overloaded', outcome: 'not-applied' })
+
+  // The refusals also arrive as such through a queue, although the connection has no room left.
+  await hanging.assertQueue('refusals')
+  const refusals = await inbox(other, 'refusals')
+  for (let i = 0; i < 100; i++) hanging.sendToQueue('amq.request.silent', bytesOf(i), { replyTo: 'refusals' })
+  for (let i = 0; i < 100; i++) expect(jsonIn(await refusals.next()).err.code).toBe('Overloaded')
   leaving.abort()
 })

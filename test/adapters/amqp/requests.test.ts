@@ -303,6 +303,35 @@ describe('A streamed reply', () => {
     expect((await replying).body).toBe(3)
   })
 
+  it('that has ended outlasts the connection of its worker, which holds nothing else meanwhile', async () => {
+    const [client, connection, topic, exclusive] = [await sdk(), await connect(), newName(), newName()]
+    const channel = await connection.createChannel()
+    const requests = await inbox(channel, `amq.request.${topic}`)
+    const called = Promise.withResolvers<AbortSignal>()
+    await client.respond(`${topic}.nested`, ({ signal }) => {
+      called.resolve(signal)
+      return once(signal, 'abort')
+    })
+    await channel.assertQueue(exclusive, { exclusive: true })
+    channel.sendToQueue(`amq.request.${topic}.nested`, nothing, { replyTo: exclusive, expiration: HOUR_MS })
+    const nested = await called.promise
+    const sessions = async () => (await client.admin.connections()).connections.length
+    const before = await sessions()
+
+    const stream = client.requestStream(topic, 1, patient)
+    const first = stream.next()
+    const request = await requests.next()
+    const sent = Array.from({ length: 2 * WINDOW_CHUNKS }, (_, i) => i)
+    for (const body of sent) replyTo(channel, request, bytesOf(body), chunk)
+    replyTo(channel, request, nothing)
+    await roundTrip(channel)
+    await connection.close()
+    await expect(client.queue(exclusive).stats({ consistent: true })).rejects.toMatchObject({ code: 'NotFound' })
+    await eventually(() => nested.aborted)
+    expect([(await first).value.body, ...(await Array.fromAsync(stream, ({ body }) => body))]).toEqual(sent)
+    await eventually(async () => (await sessions()) < before)
+  })
+
   it('fails when the channel of its worker closes, also after the acknowledgement', async () => {
     const { client, channel, topic, requests } = await scene()
     const failing = errorOf(Array.fromAsync(client.requestStream(topic, 1, patient)))

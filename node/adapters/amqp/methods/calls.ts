@@ -1,6 +1,7 @@
 /** The calls of a channel. A publish to a request queue is a request, and its `reply_to` gets exactly one reply. */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
+import { pause } from '../../../base/clock.ts'
 import { errorFieldsOf } from '../../shared/call-errors.ts'
 import { jsonOf } from '../../shared/json.ts'
 import type { ChannelContext } from '../channel-context.ts'
@@ -17,6 +18,8 @@ const TIMEOUT_MS = 30_000
 const CALL_BYTES = 4 * 1024
 /** A connection may hold this much although the budget is full, so that streams that stall do not stop its calls. */
 const ASSURED_BYTES = 64 * CALL_BYTES
+/** How often a reply that waits looks for room in the cluster, milliseconds. */
+const ROOM_CHECK_MS = 500
 /** It is no type of JSON, since Spring's converters would make an empty answer of the error. */
 const ERROR_CONTENT_TYPE = 'application/x-meshmq-error'
 
@@ -24,8 +27,12 @@ const ERROR_CONTENT_TYPE = 'application/x-meshmq-error'
 export interface ReplyRoutes {
   /** Returns false unless the channel itself consumes the queue, without acknowledgements. */
   deliver(queue: string, reply: Content): boolean
-  /** Publishes as the caller, so that a `reply_to` gives no permission. Never rejects. */
-  publish(queue: string, reply: Content): Promise<void>
+  /**
+   * Publishes as the caller, so that a `reply_to` gives no permission. Resolves with false if the reply must wait, since the
+   * disks or the memory are full. Never rejects.
+   */
+  publish(queue: string, reply: Content): Promise<boolean>
+  hasRoom(): boolean
 }
 
 export class Calls {
@@ -34,6 +41,7 @@ export class Calls {
   readonly #address: ReplyAddress
   readonly #routes: ReplyRoutes
   #closing: AbortController | undefined
+  #room: Promise<void> | undefined
 
   constructor(context: ChannelContext, raw: RawClient, address: ReplyAddress, routes: ReplyRoutes) {
     this.#context = context
@@ -50,7 +58,7 @@ export class Calls {
     const queue = replyTo === REPLY_TO ? this.#address.address! : replyTo
     return () => {
       this.#closing ??= new AbortController()
-      const signal = replyTo === REPLY_TO ? this.#closing.signal : undefined
+      const signal = replyTo === REPLY_TO ? this.#closing.signal : this.#context.connectionClosed
       void this.#answer(this.#call(topic, bytes, attributes?.ttlMs || TIMEOUT_MS, signal), queue, correlationId)
     }
   }
@@ -60,7 +68,7 @@ export class Calls {
     this.#closing?.abort()
   }
 
-  #call(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
+  #call(topic: string, message: Uint8Array, timeoutMs: number, signal: AbortSignal): Promise<Uint8Array> {
     const memory = this.#context.requestMemory
     if (memory.bytes >= ASSURED_BYTES && !memory.fits(CALL_BYTES)) {
       const text = `request to '${topic}': too many calls over AMQP are open on this node`
@@ -80,14 +88,29 @@ export class Calls {
     const isClosed = this.#closing!.signal.aborted
     if (isClosed ? !this.#context.isConnected || isReplyAddress(queue) : this.#routes.deliver(queue, reply)) return
     const memory = this.#context.requestMemory
-    if (!memory.fits(sizeOf(reply))) {
+    // A small reply, such as the refusal of a call, takes no more than the error that would replace it.
+    if (sizeOf(reply) > CALL_BYTES && !memory.fits(sizeOf(reply))) {
       const text = 'the reply was dropped, since too many others wait to be stored'
       reply = errorReply(new MeshError('Connection', text, { outcome: 'unknown' }), correlationId)
     }
-    const bytes = sizeOf(reply)
+    const bytes = CALL_BYTES + sizeOf(reply)
+    const mayWait = memory.fits(bytes)
     memory.add(bytes)
-    await this.#routes.publish(queue, reply)
+    while (!(await this.#routes.publish(queue, reply)) && mayWait) {
+      // The reply may share its buffer with others.
+      reply = { properties: new Uint8Array(reply.properties), body: new Uint8Array(reply.body) }
+      this.#room ??= this.#untilRoom()
+      await this.#room
+      if (!this.#context.isConnected) break
+    }
     memory.add(-bytes)
+  }
+
+  /** Also resolves when the caller has disconnected. */
+  async #untilRoom(): Promise<void> {
+    do await pause(this.#context.clock, ROOM_CHECK_MS)
+    while (this.#context.isConnected && !this.#routes.hasRoom())
+    this.#room = undefined
   }
 
   #resultOf(message: Uint8Array, correlationId: string | undefined): Content {

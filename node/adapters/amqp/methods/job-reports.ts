@@ -39,6 +39,8 @@ export class JobReports {
     this.forget(job)
     // A transaction may commit a report after `recover` has settled its job. Nothing would forget that report.
     if (!job.isOpen) return
+    // The SDK drops such a result too. An error also goes into the job's dead-letter record.
+    if ('body' in report && job.row.keepsResults !== true) return
     if (!this.#budget.fits(report.bytes)) {
       const limit = `${this.#budget.bytesMax} bytes`
       throw new AmqpError(406, `the results of this connection's unsettled jobs have more than ${limit}: settle them`)

@@ -138,16 +138,18 @@ export class Publisher {
 
   /**
    * Like `send`, without a confirm. While the disks or the memory are full, a consumer on this node gets the reply
-   * directly. Any other reply that cannot be stored now is lost, and its caller times out.
+   * directly. Without one, this resolves with false. A reply that is refused for another reason is lost.
    */
-  async sendReply(publication: Publication): Promise<void> {
-    if (this.#replyLocally(publication)) return
-    await this.#store(publication, false).catch((error: unknown) => {
+  async sendReply(publication: Publication): Promise<boolean> {
+    try {
+      if (!this.#replyLocally(publication)) await this.#store(publication, false)
+      return true
+    } catch (error) {
       if (!isTemporary(error)) throw publishError(this.#context.host, error, '')
       const queue = this.#context.host.fullName(publication.method.routingKey)
-      if (error.code === 'DiskFull' && this.#mayWrite(queue))
-        this.#localReplies.passToConsumer(queue, publication.forwarded)
-    })
+      if (error.code !== 'DiskFull') return true
+      return this.#mayWrite(queue) && this.#localReplies.passToConsumer(queue, publication.forwarded)
+    }
   }
 
   /** Numbers a publish that is not stored, and returns the function that confirms it. */

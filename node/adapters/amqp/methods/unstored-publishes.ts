@@ -26,6 +26,7 @@ export interface ChannelParts {
   readonly consumers: Consumers
   readonly replyAddress: ReplyAddress
   readonly requestQueues: RequestQueues
+  readonly hasRoom: () => boolean
 }
 
 const ignore = () => {}
@@ -43,6 +44,7 @@ export class UnstoredPublishes {
     this.#calls = new Calls(context, raw, parts.replyAddress, {
       deliver: (queue, reply) => parts.consumers.deliverReply(queue, reply),
       publish: (queue, reply) => this.#publishReply(queue, reply),
+      hasRoom: parts.hasRoom,
     })
   }
 
@@ -89,14 +91,15 @@ export class UnstoredPublishes {
   }
 
   /** A worker that passes a request on with its `reply_to` has the next responder answer the first caller. */
-  async #publishReply(queue: string, reply: Content): Promise<void> {
+  async #publishReply(queue: string, reply: Content): Promise<boolean> {
     const { publisher } = this.#parts
     try {
       const publication = publisher.prepareReply(queue, reply)
-      if (isRequestReplyAddress(queue)) this.#replies.pass(publication, ignore, ignore)
-      else await publisher.sendReply(publication)
+      if (!isRequestReplyAddress(queue)) return await publisher.sendReply(publication)
+      this.#replies.pass(publication, ignore, ignore)
     } catch (error) {
       this.#context.fail(asAmqpError(error) as AmqpError)
     }
+    return true
   }
 }
