@@ -4,6 +4,7 @@
  * did not take effect is proposed again within a second.
  */
 import { decodeMessage, withProperties } from '../../wire/message/message.ts'
+import { markUnchecked } from '../../wire/message/raw-message.ts'
 import { fromBase64 } from '../../wire/model/schedule.ts'
 import type { NodeClock } from '../base/clock.ts'
 import { TimeSlice } from '../base/time-slice.ts'
@@ -189,7 +190,7 @@ function isPlannedAhead({ fromMs, firedMs }: Schedule, nowMs: number): boolean {
 }
 
 function messageOf(definition: Schedule['definition'], scheduledForMs: number) {
-  const bytes = stamped(fromBase64(definition.message), scheduledForMs)
+  const bytes = markUnchecked(stamped(fromBase64(definition.message), scheduledForMs))
   const attributes = { key: definition.schedule, priority: definition.priority }
   return { destination: destinationOf(definition), bytes, attributes }
 }

@@ -24,7 +24,7 @@ import {
   type CommonAttributes,
   type MessageAttributes,
 } from '../message/attributes.ts'
-import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
+import { countedSizeInVersion4, countedSizeOf, markUnchecked, mayBeAmqp } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
 import { readKeyWrite } from '../model/stream.ts'
 import { type BatchHeader, encodeBatchHeader, readBatchHeader } from './batch.ts'
@@ -521,6 +521,13 @@ export class PublishFrame {
   /** The number of bytes in `count` messages, from message `i` on. */
   size(i: number, count = 1): number {
     return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))
+  }
+
+  /** Applies `markUnchecked` to each message. The frame need not be valid, but must be all of its bytes. */
+  markUnchecked(): void {
+    if (this.isStoredBatch || this.#messages > this.#bytes.length) return
+    for (let i = 0, start = 0; i < this.count; start = this.#end(i++))
+      if (mayBeAmqp(this.#bytes, this.#messages + start)) markUnchecked(this.message(i))
   }
 
   /** The bytes of message `i` that count toward `maxBytes` of its queues. */

@@ -9,6 +9,7 @@ import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
 import { type FailedChild, flowOutcomes } from '../model/flow.ts'
 import { HAS_HISTORY } from './layout.ts'
 import { decodeMessage, type MessageProperties, withProperties } from './message.ts'
+import { markUnchecked, protocolPartsOf } from './raw-message.ts'
 
 export interface DeadLetterHistory {
   /** The dead-letter records, newest first. */
@@ -29,6 +30,8 @@ export function withHistory(message: Uint8Array, history: DeadLetterHistory): Ui
     const all: Properties = { ...properties, history }
     const copy = withProperties(body, all)
     copy[0] = copy[0]! | message[0]! | HAS_HISTORY
+    // Encoding the properties anew may have turned a client's own ones into AMQP's.
+    if (protocolPartsOf('amqp', message) === undefined) markUnchecked(copy)
     return copy.length <= limits.messageBytesMax ? copy : undefined
   } catch {
     return undefined

@@ -4,7 +4,7 @@
  * MessagePack codec, since adapters forward many of them each second.
  */
 import { binaryAt, binaryTag, headerBytes, stringTag, Tag, writeHeader } from '../values/tokens.ts'
-import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from './layout.ts'
+import { COUNTS_BODY_ONLY, HAS_PROPERTIES, IS_UNCHECKED, PROPERTIES_AT } from './layout.ts'
 
 export interface ProtocolParts {
   readonly properties: Uint8Array
@@ -44,6 +44,25 @@ export function protocolPartsOf(protocol: string, message: Uint8Array): Protocol
   const properties = binaryAt(message, at, bodyAt)
   const body = binaryAt(message, bodyAt)
   return properties === undefined || body === undefined ? undefined : { properties, body }
+}
+
+/**
+ * AMQP's consumers trust the property `user_id`, which only the AMQP port checks. So a node calls this for each message from
+ * another source. It sets a flag in place if the message has AMQP's properties, and returns the message.
+ */
+export function markUnchecked(message: Uint8Array): Uint8Array {
+  if (protocolPartsOf('amqp', message) !== undefined) message[0] = message[0]! | IS_UNCHECKED
+  return message
+}
+
+export function isUnchecked(message: Uint8Array): boolean {
+  return (message[0]! & IS_UNCHECKED) !== 0
+}
+
+/** A cheap test of the message at offset `at`. If it is false, the message has no AMQP properties. */
+export function mayBeAmqp(bytes: Uint8Array, at: number): boolean {
+  const nameAt = at + PROPERTIES_AT + headerBytes(Tag.map16)
+  return (bytes[at]! & HAS_PROPERTIES) !== 0 && bytes[nameAt] === stringTag('amqp'.length)
 }
 
 /**

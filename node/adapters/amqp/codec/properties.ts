@@ -40,6 +40,11 @@ export function withPortableLongs(bytes: Uint8Array, positions: readonly number[
   return copy
 }
 
+/** Reads only the flags, and never throws. */
+export function hasProperty([high = 0, low = 0]: Uint8Array, wanted: keyof Properties): boolean {
+  return list.some(({ name, flag }) => name === wanted && (((high << 8) | low) & flag) !== 0)
+}
+
 export function headerSizes(bytes: Uint8Array): Map<string, number> {
   const sizes = new Map<string, number>()
   const reader = new FieldReader(bytes)

@@ -6,10 +6,10 @@
 
 import type { IncomingDelivery } from '../../../../wire/frames/deliver.ts'
 import { encodeProperties, type MessageProperties } from '../../../../wire/message/message.ts'
-import { encodeBytes, protocolPartsOf } from '../../../../wire/message/raw-message.ts'
+import { encodeBytes, isUnchecked, protocolPartsOf } from '../../../../wire/message/raw-message.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { convertMessage } from '../../shared/body.ts'
-import { readProperties, writeProperties } from '../codec/properties.ts'
+import { editProperties, hasProperty, readProperties, writeProperties } from '../codec/properties.ts'
 import type { Content, Properties } from '../codec/types.ts'
 import { headersOf, tableOf } from './headers.ts'
 import { withDeadLetterRecords } from './x-death.ts'
@@ -66,10 +66,21 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 /** Returns the message for an AMQP consumer. Never throws, whatever the publisher sent. */
 export function contentOf(host: Namespace, delivered: Delivered): Content {
   const { deaths, message, topic } = delivered.row
-  const content = protocolPartsOf(PROTOCOL, message) ?? converted(host, delivered)
+  const content = originalOf(message) ?? converted(host, delivered)
   return deaths === undefined
     ? content
     : { ...content, properties: withDeadLetterRecords(host, content.properties, deaths, topic) }
+}
+
+/** The content as an AMQP client has sent it, but without a `user_id` that no AMQP port has checked. */
+function originalOf(message: Uint8Array): Content | undefined {
+  const content = protocolPartsOf(PROTOCOL, message)
+  if (content === undefined || !isUnchecked(message) || !hasProperty(content.properties, 'userId')) return content
+  try {
+    return { ...content, properties: editProperties(content.properties, { userId: undefined }) }
+  } catch {
+    return undefined
+  }
 }
 
 /** Converts a message from the SDK. Strings that are too long for AMQP are omitted. */
