@@ -94,15 +94,21 @@ export class Router implements FrameSender {
   lead(leader: string | undefined): void {
     this.#leader = leader
     if (leader === undefined) return
-    for (const { frame, backoff } of this.#commands.values()) {
-      backoff.reset()
-      this.#send(frame)
+    const resend = (isDetach: boolean) => {
+      for (const [key, { frame, backoff }] of this.#commands) {
+        if (key.startsWith('detach ') !== isDetach) continue
+        backoff.reset()
+        this.#send(frame)
+      }
     }
+    resend(false)
     for (const session of this.#sessions.values()) {
       session.sequencedBackoff.reset()
       session.settlesBackoff.reset()
       this.#resend(session)
     }
+    // A detach voids the later frames of its session, and a page that was left does not send its last publishes again.
+    resend(true)
   }
 
   onRoute(peer: string): void {

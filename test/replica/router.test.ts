@@ -47,6 +47,13 @@ describe('the router', () => {
     expect(taken()).toEqual(['n3 b', 'n3 s'])
   })
 
+  it('sends the last frames of a client that has disconnected to a new leader before its detach', () => {
+    router.submitSequenced(1, 2, frame('a'))
+    router.submitCommand('detach 1 10', frame('detach'))
+    router.lead('n2')
+    expect(taken()).toEqual(['n2 a', 'n2 detach'])
+  })
+
   it('drops frames after a confirm, a control outcome, a settled notice or `done`', () => {
     router.lead('n2')
     router.submitSequenced(1, 2, frame('a'))
