@@ -5,6 +5,11 @@
  */
 import type { Clock } from './clock.ts'
 
+/** In a browser, a timer that is later than this shows that the page was busy, milliseconds. */
+const BUSY_MS = 50
+/** A browser reads only the start of a large frame while its page is busy. It gets this long for the rest, milliseconds. */
+const CATCH_UP_MS = 1_000
+
 export class Deadlines {
   readonly #clock: Clock
   /** The callback that fails all overdue calls. It returns the earliest remaining deadline, or Infinity. */
@@ -30,11 +35,16 @@ export class Deadlines {
     this.#cancel()
     this.#earliestMs = deadlineMs
     if (deadlineMs === Number.POSITIVE_INFINITY) return
-    this.#cancel = this.#clock.setTimer(Math.max(0, deadlineMs - this.#clock.now()), () => {
+    const clock = this.#clock
+    const expire = () => {
       this.#earliestMs = Number.POSITIVE_INFINITY
-      const earliestMs = this.#expire(this.#clock.now())
+      const earliestMs = this.#expire(clock.now())
       // The `expire` callback may have added an earlier deadline. In that case the timer is already set.
       if (earliestMs < this.#earliestMs) this.#arm(earliestMs)
+    }
+    this.#cancel = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => {
+      if (clock.afterEvents && clock.now() > deadlineMs + BUSY_MS) this.#cancel = clock.setTimer(CATCH_UP_MS, expire)
+      else expire()
     })
   }
 }

@@ -20,6 +20,7 @@ interface Timer {
 export class HiddenTabClock implements Clock {
   readonly advance: Clock['advance']
   readonly isVirtual: Clock['isVirtual']
+  readonly afterEvents: Clock['afterEvents']
   readonly #clock: Clock
   readonly #afterEvents: (callback: () => void) => void
   readonly #timers = new Set<Timer>()
@@ -31,6 +32,7 @@ export class HiddenTabClock implements Clock {
     this.#clock = clock
     this.#afterEvents = clock.afterEvents ?? ((callback) => clock.defer(callback))
     this.advance = clock.advance?.bind(clock)
+    this.afterEvents = clock.afterEvents
     this.isVirtual = clock.isVirtual
   }
 

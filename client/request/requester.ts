@@ -8,8 +8,10 @@ import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import {
   Ending,
+  FEEDBACK_MS,
   type Feedback,
   type FeedbackItem,
+  RESPONDER_SILENCE_MS,
   type RepliedItem,
   type RequestItem,
 } from '../../wire/frames/requests.ts'
@@ -65,7 +67,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /**
    * How long to wait for the reply, or for each chunk of a stream, in milliseconds. Values above a day, including
-   * `Infinity`, count as a day. Default: the client's `requestTimeoutMs`.
+   * `Infinity`, count as a day. Default: the client's `requestTimeoutMs`. By default, a stream that has begun also waits
+   * for up to 30 seconds more while a node is silent.
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -86,6 +89,8 @@ const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [
 
 /** A request's timeout is corrected if the request has waited this long to be sent, milliseconds. */
 const AGED_MS = 5
+/** A responder answers each credit. After this many milliseconds without an answer, the way to it counts as broken. */
+const OUTAGE_MS = 2.5 * FEEDBACK_MS
 const nothing = new Uint8Array(0)
 
 /** A request that is checked and encoded. */
@@ -97,6 +102,8 @@ export interface PreparedRequest {
   readonly parent: ParentRequest | undefined
   /** Set while an asynchronous validator runs. */
   readonly validation: Promise<ValidationResult> | undefined
+  /** True if the application has not chosen the timeout of this call. */
+  readonly hasDefaultTimeout?: boolean
   /** Set by an adapter, which passes the reply on without decoding it. */
   readonly isRaw?: true
   /** The `Caller` as JSON, if several logins share the node's own client. */
@@ -110,6 +117,8 @@ interface Waiting {
   isSent: boolean
   readonly isRaw: boolean
   stream: ChunkReceiver | undefined
+  /** Called with each part of a stream, and at its deadline. Moves the deadline if there is, or has just been, an outage. */
+  excuse?: (isHeard: boolean) => void
   /** Stops watching the signal and the parent request. */
   unwatch: (() => void) | undefined
   readonly resolve: (value: never) => void
@@ -194,7 +203,7 @@ export class Requester {
     const message = encodeRequestOrReply(body, options, callersTrace())
     const timeoutMs = Math.min(positive('timeoutMs', options?.timeoutMs, this.#timeoutMs), limits.delayMsMax)
     const parent = (flag('detached', options?.detached, true) ? undefined : callersRequest()) ?? requestOf(signal)
-    return { topic, message, timeoutMs, signal, parent, validation }
+    return { topic, message, timeoutMs, signal, parent, validation, hasDefaultTimeout: !options?.timeoutMs }
   }
 
   /**
@@ -214,7 +223,7 @@ export class Requester {
     if (signal?.aborted) return Promise.reject(aborted(signal, 'not-applied'))
     const number = ++this.#lastNumber
     const replied = this.#wait(number, request, timeoutMs)
-    const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request.timeoutMs)
+    const windowBytes = stream === undefined ? 0 : this.#open(number, stream, request)
     const row = [number, topic, timeoutMs, message] as const
     if (request.caller) this.#pushUnsent([...row, windowBytes, listener, request.caller])
     else this.#pushUnsent(windowBytes + listener === 0 ? row : [...row, windowBytes, listener])
@@ -223,12 +232,21 @@ export class Requester {
   }
 
   /** Connects a stream with its pending request. Returns its first window. */
-  #open(number: number, stream: ChunkReceiver, timeoutMs: number): number {
+  #open(number: number, stream: ChunkReceiver, { timeoutMs, hasDefaultTimeout }: PreparedRequest): number {
     const waiting = this.#waiting.get(number)!
+    const { clock } = this.#context
+    let [heardMs, latestMs] = [0, 0]
     waiting.stream = stream
+    waiting.excuse = (isHeard) => {
+      const nowMs = clock.now()
+      if (hasDefaultTimeout && nowMs - heardMs > OUTAGE_MS)
+        waiting.deadlineMs = Math.max(waiting.deadlineMs, Math.min(latestMs, nowMs + timeoutMs))
+      if (isHeard) heardMs = nowMs
+    }
     return this.#streams.add(number, stream, {
       setWaiting: (isWaiting) => {
-        waiting.deadlineMs = isWaiting ? this.#context.clock.now() + timeoutMs : Number.POSITIVE_INFINITY
+        waiting.deadlineMs = isWaiting ? clock.now() + timeoutMs : Number.POSITIVE_INFINITY
+        latestMs = waiting.deadlineMs + RESPONDER_SILENCE_MS
         if (this.#waiting.get(number) === waiting) this.#deadlines.add(waiting.deadlineMs)
       },
       end: (how, error) => {
@@ -308,7 +326,10 @@ export class Requester {
         const cause = error === 'Remote' ? thrownError(text ?? '', thrown) : undefined
         this.#reject(number, meshErrorOf(error, `${describe(waiting)}: ${text ?? error}`, { cause }))
       } else if (waiting.stream === undefined) this.#resolve(number, waiting, bytes, wallMs)
-      else if (code === true) waiting.stream.arrived(bytes, wallMs, text)
+      else if (code === true) {
+        waiting.excuse!(true)
+        waiting.stream.arrived(bytes, wallMs, text)
+      }
     }
   }
 
@@ -406,6 +427,7 @@ export class Requester {
   #expire(nowMs: number): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [number, waiting] of this.#waiting.entries()) {
+      if (waiting.deadlineMs <= nowMs) waiting.excuse?.(false)
       if (waiting.deadlineMs > nowMs) {
         earliestMs = Math.min(earliestMs, waiting.deadlineMs)
         continue
