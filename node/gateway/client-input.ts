@@ -15,6 +15,7 @@ import type { Throttle, TrafficKind } from '../auth/rate-quotas.ts'
 import type { MemoryBudget } from '../base/memory-budget.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import { checkFrameSize, readBroadcastCalls, readRequests, readValue } from './client-frames.ts'
+import { receiveLastFrames } from './last-frames.ts'
 
 /** A frame up to this size may always wait. It takes no more memory than the socket's own buffers. */
 const SMALL_BYTES_MAX = 64 * 1024
@@ -89,6 +90,8 @@ export class ClientInput {
       const [kind, messages, bytes] = this.#cost
       throttle.take(kind, -messages, -bytes)
     }
+    const held = Array.from({ length: this.#held.size }, () => this.#held.shift()!)
+    receiveLastFrames(held, this.#session, costOf)
     throttle.close()
     this.#useBudget(0)
   }
