@@ -1,7 +1,7 @@
 /**
  * Writes node/adapters/amqp/codec/specification.ts: the methods, properties and reply codes of AMQP 0-9-1 as data.
  *
- *     npm run amqp:generate amqp0-9-1.stripped.extended.xml
+ *     npm run generate -- amqp amqp0-9-1.stripped.extended.xml
  *
  * The XML is the specification of the AMQP Working Group with RabbitMQ's extensions. RabbitMQ publishes it, and the
  * file is not part of this repository.
@@ -14,7 +14,7 @@ import { root } from './run.js'
 
 const [xml] = process.argv.slice(2)
 if (xml === undefined) {
-  console.error('usage: npm run amqp:generate XML')
+  console.error('usage: npm run generate -- amqp XML')
   process.exit(1)
 }
 const target = path.join(root, 'node/adapters/amqp/codec/specification.ts')

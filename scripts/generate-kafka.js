@@ -1,7 +1,7 @@
 /**
  * Writes node/adapters/kafka/codec/specification.ts: the requests and responses that the Kafka adapter offers, as data.
  *
- *     npm run kafka:generate FOLDER
+ *     npm run generate -- kafka FOLDER
  *
  * The folder has Apache Kafka's message definitions, which are in its kafka-clients jar under common/message/. They are
  * not part of this repository.
@@ -70,7 +70,7 @@ const TAGGED = ['SupportedFeatures', 'FinalizedFeaturesEpoch', 'FinalizedFeature
 
 const [folder] = process.argv.slice(2)
 if (folder === undefined) {
-  console.error('usage: npm run kafka:generate FOLDER')
+  console.error('usage: npm run generate -- kafka FOLDER')
   process.exit(1)
 }
 const target = path.join(root, 'node/adapters/kafka/codec/specification.ts')
