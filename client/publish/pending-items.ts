@@ -13,10 +13,7 @@ import type { Outgoing } from './sequencer.ts'
 
 /** The confirmation of a publish: a majority of the nodes has the message on disk. */
 export interface PubAck {
-  /**
-   * The same as `message.id` wherever the message is delivered. It is unique across clusters, unless the
-   * cluster was bootstrapped with release 0.1.0. Treat it as opaque.
-   */
+  /** The same as `message.id` wherever the message is delivered. It is unique across clusters. Treat it as opaque. */
   readonly id: string
   /** True if the message was deduplicated by its `dedupId`, and not stored. `id` is then that of the first message. */
   readonly duplicate?: true
@@ -26,7 +23,7 @@ export interface PubAck {
 
 /**
  * The confirmation of `stream.append`. A duplicate is not stored again, and gets the id, partition and offset of the
- * original message. If release 0.3.0 stored the original, a duplicate gets only the id.
+ * original message.
  */
 export type AppendAck =
   | { readonly id: string; readonly partition: number; readonly offset: number; readonly duplicate?: undefined }

@@ -32,7 +32,7 @@ export interface HeldMessage {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** When the message was delivered. Undefined if the cluster still ran a release that did not record this time. */
+  /** When the message was delivered. Undefined if the cluster has no record of that time. */
   readonly since?: Date
   /** When the lease expires. The message is then redelivered, unless its consumer settles or extends it before. */
   readonly until: Date

@@ -113,7 +113,7 @@ export interface BucketReference {
   readonly validUntil: Date
   /**
    * Whether the bucket listed each object with its size when the backup was made. The objects' contents were not read.
-   * False for the backup of a stopped node, and for one of release 0.4.0.
+   * False for the backup of a stopped node.
    */
   readonly isChecked: boolean
 }

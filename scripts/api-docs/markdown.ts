@@ -96,7 +96,7 @@ function renderDeclaration(declaration: Declaration, links: ReadonlyMap<string, 
     ...renderCode(declaration, links),
     rows.length > 0 ? ['| Property | Type | Description |', '|---|---|---|', ...rows].join('\n') : '',
     ...[...inherited].map(([base, names]) => `As in ${linkTypes(base, links)}: \`${names.join('`, `')}\`.`),
-    ...methods.flatMap((method) => [`#### ${name}.${method.name}()`, ...renderCode(method, links)]),
+    ...methods.flatMap((method) => [`#### ${name}.${escapeBrackets(method.name)}()`, ...renderCode(method, links)]),
   ]
 }
 
@@ -118,6 +118,11 @@ function linkTypes(code: string, links: ReadonlyMap<string, string>): string {
 function typeLinks(page: Page, file: string): [name: string, target: string][] {
   const types = [...anchorsOf(page)].filter(([{ kind }]) => kind !== 'function')
   return types.map(([{ name }, anchor]) => [name, `${file}#${anchor}`])
+}
+
+/** `[Symbol.asyncDispose]()` would be a link. */
+function escapeBrackets(text: string): string {
+  return text.replaceAll(/[[\]]/g, '\\$&')
 }
 
 /** GitHub numbers headings that differ only in case, such as `topic()` and `Topic`, in the order of the page. */

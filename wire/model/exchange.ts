@@ -6,8 +6,8 @@
 export const exchangeKinds = ['direct', 'fanout', 'topic', 'headers', 'consistent-hash'] as const
 /**
  * Which bindings a message matches. `direct`: those with its routing key. `fanout`: all. `topic`: those whose key is a
- * pattern that matches its routing key. `headers`: those whose arguments match its headers. `consistent-hash`, since
- * machine version 5: one binding, chosen by the hash of its routing key; the key of a binding is its weight.
+ * pattern that matches its routing key. `headers`: those whose arguments match its headers. `consistent-hash`: one
+ * binding, chosen by the hash of its routing key; the key of a binding is its weight.
  */
 export type ExchangeKind = (typeof exchangeKinds)[number]
 
@@ -83,14 +83,14 @@ export interface ExchangeSettings {
   readonly internal?: boolean
   /** The exchange that gets the messages which match no binding. */
   readonly alternate?: string
-  /** A consistent-hash exchange hashes this header in place of the routing key. Since machine version 5. */
+  /** A consistent-hash exchange hashes this header in place of the routing key. */
   readonly hashHeader?: string
-  /** AMQP publishers delay a message to this exchange with the header `x-delay`. Since machine version 5. */
+  /** AMQP publishers delay a message to this exchange with the header `x-delay`. */
   readonly delayed?: boolean
   /**
    * True: a message is a duplicate if its `dedupId` was published to this exchange before, with any routing key, and
    * even if no queue got that message. The messages of one transaction may share an id: all of them are stored, or all
-   * are duplicates. An exchange that exists can be declared again without this setting. Since machine version 5.
+   * are duplicates. An exchange that exists can be declared again without this setting.
    */
   readonly deduplicates?: boolean
 }
