@@ -120,7 +120,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const { clock, gateway, replica, mesh, node, peerTimeoutMs } = options
     const { machine } = replica
     this.#options = options
-    this.#waiting = new WaitingRequests(options.heapBudgetBytes)
+    this.#waiting = new WaitingRequests(options.heapBudgetBytes, (requester, topic) =>
+      gateway.session(requester)?.isCustomer ? '' : machine.sessions.serviceOf(topic),
+    )
     this.#parked = new ParkedReplies(clock)
     this.#handover = new ShutdownHandover({ clock, peerTimeoutMs, mesh })
     this.#out = new Outgoing({ mesh, handover: this.#handover, unsent: this })

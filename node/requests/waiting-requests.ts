@@ -4,17 +4,21 @@
  */
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { Outcome } from '../../wire/model/management/request-counts.ts'
+import { addTo } from '../base/memory-budget.ts'
 import type { Attachment } from '../machine/index.ts'
 import type { ResponderRecord } from './request-stats.ts'
 
 /** The most requests of one session that may wait for replies at the same time. */
 export const REQUESTS_PER_SESSION_MAX = 65_536
 /**
- * The maximum memory that the waiting requests of one session may take, bytes. `NODE_BYTES_MAX` is the limit for all
- * sessions of the node.
+ * The maximum memory that the waiting requests of one session to one service may take, bytes. A service gets half of what
+ * the session's other requests leave of twice this size, so one that hangs does not stop those. `NODE_BYTES_MAX` is the
+ * limit for all sessions of the node.
  */
 export const SESSION_BYTES_MAX = 32 * 1024 * 1024
 export const NODE_BYTES_MAX = 256 * 1024 * 1024
+/** A session's requests count toward their services only beyond this many bytes, which spares most of them the lookup. */
+const UNASSIGNED_BYTES_MAX = 1024 * 1024
 /** A responder that rejected a request is skipped for this long. Milliseconds. */
 const REFUSAL_MS = 100
 /** The bytes that a waiting request counts towards the memory limits, in addition to its message. */
@@ -30,6 +34,8 @@ export class Waiting {
   readonly expiresMs: number
   /** Who has sent the request, as JSON. */
   caller = ''
+  /** The service toward whose share of the session's memory the request counts. */
+  service: string | undefined
   /** Above 0 if the reply is streamed. */
   windowBytes = 0
   /** When the requester of a stream last sent feedback. */
@@ -201,17 +207,20 @@ const nowhere: Attachment = { node: '', session: 0, epoch: 0, bootId: 0 }
 interface Requester {
   readonly requests: SequenceMap<Waiting>
   bytes: number
+  ofService?: Map<string, number>
 }
 
 export class WaitingRequests {
   /** The requests that wait for replies, by the requester's session and then by its request number. */
   readonly #requesters = new Map<number, Requester>()
   readonly #countMax: number
+  readonly #serviceOf: (requester: number, topic: string) => string
   #count = 0
   #bytes = 0
 
   /** A budget of 0 means that the size of the heap is unknown. */
-  constructor(heapBudgetBytes = 0) {
+  constructor(heapBudgetBytes = 0, serviceOf = (_requester: number, _topic: string) => '') {
+    this.#serviceOf = serviceOf
     this.#countMax = Math.max(NODE_REQUESTS_MIN, heapBudgetBytes / HEAP_BYTES_PER_REQUEST || Number.POSITIVE_INFINITY)
   }
 
@@ -231,11 +240,14 @@ export class WaitingRequests {
     const known = this.#requesters.get(requester)
     const more = waiting.bytes
     if (this.#bytes + more > NODE_BYTES_MAX || this.#count >= this.#countMax) return false
+    const total = (known?.bytes ?? 0) + more
+    waiting.service = total > UNASSIGNED_BYTES_MAX ? this.#serviceOf(requester, waiting.topic) : undefined
     if (known !== undefined) {
-      if (known.requests.size >= REQUESTS_PER_SESSION_MAX || known.bytes + more > SESSION_BYTES_MAX) return false
+      const ofService = waiting.service === undefined ? 0 : (known.ofService?.get(waiting.service) ?? 0) + more
+      if (known.requests.size >= REQUESTS_PER_SESSION_MAX || ofService > 2 * SESSION_BYTES_MAX - total) return false
       this.delete(requester, request)
     }
-    const { requests } = this.#addUsage(requester, more)
+    const { requests } = this.#addUsage(requester, more, waiting.service)
     requests.set(request, waiting)
     this.#count++
     return true
@@ -246,7 +258,7 @@ export class WaitingRequests {
     if (waiting === undefined) return
     waiting.release()
     this.#count--
-    this.#addUsage(requester, -waiting.bytes)
+    this.#addUsage(requester, -waiting.bytes, waiting.service)
   }
 
   /**
@@ -289,11 +301,15 @@ export class WaitingRequests {
     return this.#requesters.get(requester)?.requests.entries() ?? []
   }
 
-  #addUsage(requester: number, bytes: number): Requester {
+  #addUsage(requester: number, bytes: number, service: string | undefined): Requester {
     let usage = this.#requesters.get(requester)
     if (usage === undefined) {
       usage = { requests: new SequenceMap(), bytes: 0 }
       this.#requesters.set(requester, usage)
+    }
+    if (service !== undefined) {
+      usage.ofService ??= new Map()
+      addTo(usage.ofService, service, bytes)
     }
     usage.bytes += bytes
     this.#bytes += bytes
