@@ -73,6 +73,7 @@ export class GatewayAndMachine {
         requests: silentHandler,
         report: { status: () => ({ machine: { version: machineVersion } }) },
         members: {} as never,
+        journal: {} as never,
         services: {} as never,
         bucket: { status: () => expect.unreachable(), runTask: () => expect.unreachable() },
         segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },

@@ -153,6 +153,7 @@ class Scene {
         requests,
         report: { status: () => ({}) },
         members: {} as never,
+        journal: {} as never,
         services: {} as never,
         bucket: { status: () => expect.unreachable(), runTask: () => expect.unreachable() },
         segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },

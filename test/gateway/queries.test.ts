@@ -44,6 +44,7 @@ function asking({ barrier = () => Promise.resolve(0), status = () => ({}) as unk
       report: { status },
       backups,
       members: {} as never,
+      journal: {} as never,
       services: {} as never,
       bucket: { status: () => expect.unreachable(), runTask: () => expect.unreachable() },
       segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },

@@ -12,6 +12,7 @@ import type {
 } from '../../../../wire/frames/queries.ts'
 import type { BucketStatus, BucketTask, TaskProgress } from '../../../../wire/model/management/bucket.ts'
 import type { Access, User } from '../../../auth/access.ts'
+import type { Journal } from '../../../journal/journal.ts'
 import type { SegmentReader } from '../../../streams/segment-reader.ts'
 import type { ClientSession } from '../../client-session.ts'
 import type { FieldReader } from '../../query-fields.ts'
@@ -117,6 +118,7 @@ export interface BackupProvider {
 
 export interface QueriesNode {
   readonly report: StatusReport
+  readonly journal: Pick<Journal, 'isEnabled' | 'lookUp'>
   readonly heap?: ConstructorParameters<typeof DryRuns>[1]
   readonly backups: BackupProvider
   readonly members: Members
