@@ -59,7 +59,7 @@ const installers = {
     for (const name of ['debian', 'kubernetes', 'kafka']) installers[name]()
     keycloak('26.7.3')
     conda('oauth2-proxy-7.15.1', 'oauth2-proxy=7.15.1')
-    pip('identity-clients-1', 'confluent-kafka==2.17.0 pika==1.5.2 redis[jwt]==8.2.1')
+    pip('identity-clients-2', 'confluent-kafka==2.17.0 aio-pika==10.2.11 redis[jwt]==8.2.1')
   },
   postgres: () => apt('postgresql'),
   // The oldest Node that the package allows. Lua scripts must give the same results on it.

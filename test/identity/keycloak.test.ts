@@ -69,17 +69,18 @@ const libraries: Record<string, Library> = {
         '    if (message := consumer.poll(1)) is not None: print(message.error() or message.value().decode())',
       ),
   },
-  pika: {
+  'aio-pika': {
     protocol: 'amqp',
     consume: (block) =>
       python(
         block('def fetch_token'),
-        block('import pika'),
-        'channel = connection.channel()',
-        'for method, _, body in channel.consume("billing.jobs"):',
-        '    print(body.decode())',
+        block('import aio_pika'),
+        'async def work(connection):',
+        '    async for message in await (await connection.channel()).get_queue("billing.jobs"):',
+        '        print(message.body.decode())',
         // The first message stays unacknowledged, and would come again if a renewal returned it to the queue.
-        '    if body != b"0": channel.basic_ack(method.delivery_tag)',
+        '        if message.body != b"0": await message.ack()',
+        'asyncio.run(serve(work))',
       ),
   },
   'redis-py': {
@@ -138,7 +139,8 @@ describe('a workload', { timeout: 2 * HANG_MS }, () => {
       CLIENT_SECRET: secret,
       SASL_SSL: 'SASL_PLAINTEXT',
       'mq.acme.example:9092': address,
-      'amqps://mq.acme.example:5672': `amqp://${address}`,
+      'amqps://': 'amqp://',
+      'mq.acme.example:5672': address,
       '"mq.acme.example", 6379, ssl=True': `"127.0.0.1", ${port}`,
     }
     const consumer = closeAtEnd(consume((text) => recipe(text, replacements)))

@@ -10,7 +10,7 @@ import { perFile } from '../support/per-file.ts'
 const installed = (file: string) => path.resolve(import.meta.dirname, '../../node_modules/.cache', file)
 export const KEYCLOAK = installed('keycloak-26.7.3/keycloak-26.7.3/bin/kc.sh')
 export const OAUTH2_PROXY = installed('oauth2-proxy-7.15.1/bin/oauth2-proxy')
-export const PYTHON = installed('identity-clients-1/bin/python')
+export const PYTHON = installed('identity-clients-2/bin/python')
 export const KAFKA_JARS = installed('kafka-4.4.0/libs/*')
 /** Keycloak needs minutes to start on a busy machine. */
 export const HANG_MS = 300_000
