@@ -148,6 +148,7 @@ export class Throttle {
   #wake: (() => void) | undefined
   #hasWaited = false
   #cancelDrop: (() => void) | undefined
+  #cancelRecord: (() => void) | undefined
 
   constructor(clock: Timers, find: () => Allowance | undefined) {
     this.#clock = clock
@@ -199,9 +200,13 @@ export class Throttle {
     return false
   }
 
-  /** Records that the client holds messages back by itself, or is told to. */
-  recordThrottled(): void {
-    this.#allowance?.recordThrottled(this.#clock.now())
+  /** Records that the client holds messages back by itself, or is told to do so for `waitMs`. */
+  recordThrottled(waitMs = 0): void {
+    if (this.#allowance === undefined) return
+    this.#allowance.recordThrottled(this.#clock.now())
+    if (waitMs <= RECORD_MS) return
+    this.#cancelRecord?.()
+    this.#cancelRecord = this.#clock.setTimer(RECORD_MS, () => this.recordThrottled(waitMs - RECORD_MS))
   }
 
   /** Reads the user's quotas again. Returns true if they have changed, which also ends a wait. */
@@ -229,6 +234,7 @@ export class Throttle {
     if (this.#allowance !== undefined) this.#allowance.connections--
     if (allowance !== undefined) allowance.connections++
     this.#allowance = allowance
+    this.#cancelRecord?.()
     this.#wake?.()
     return true
   }

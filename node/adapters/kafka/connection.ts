@@ -234,7 +234,7 @@ export class KafkaConnection {
   #count(request: DecodedRequest, bytes: number): number {
     if (this.#throttle?.rates === undefined) return 0
     const waitMs = this.#throttle.take(trafficKindOf(request.key), messagesIn(request), bytes)
-    if (waitMs > 0) this.#throttle.recordThrottled()
+    if (waitMs > 0) this.#throttle.recordThrottled(waitMs)
     return Math.min(waitMs, TIMER_MS_MAX)
   }
 

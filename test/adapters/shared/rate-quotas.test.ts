@@ -180,6 +180,9 @@ it("counts Kafka's records, reports the throttle time, and holds a further conne
     topicData: [{ name: 'logs', partitionData }],
   })
   expect(Math.ceil(throttleTimeMs / 100_000)).toBe(2)
+  // The producer counts as throttled while it waits by itself.
+  const seconds = /^meshmq_user_throttled_seconds_total\{user="logs"\} (.*)$/m
+  await eventually(async () => Number(seconds.exec(await (await call('', '/metrics')).text())?.[1]) > 1.5)
   expect(await second.readAll('logs')).toHaveLength(1_000)
   const producing = second.produce('logs', [{ value: 'next' }])
   await untilThrottled()
