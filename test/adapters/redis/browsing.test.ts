@@ -185,3 +185,16 @@ it('A full page of failed jobs may have very long ids', async () => {
   const { jobs } = await RawClient.of(await root()).query('bullmqFailedJobs', { name: 'bull:long', max: 500 })
   expect(jobs).toHaveLength(500)
 })
+
+it.each([0, 3])(
+  'A key of database %i is found by each of its beginnings, and by its name in the cluster',
+  async (db) => {
+    const [redis, client] = [redisOf(db), await root()]
+    const key = `url${db}:a%20b c..d%4F.`
+    await redis.set(key, 1)
+    const [name] = await allNames(client, `url${db}:`)
+    for (let length = 5; length <= key.length; length++)
+      expect([length, await allNames(client, key.slice(0, length))]).toEqual([length, [name]])
+    expect([await allNames(client, name!), await allNames(client, `url${db}:a%21`)]).toEqual([[name], []])
+  },
+)

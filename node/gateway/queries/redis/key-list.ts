@@ -8,7 +8,7 @@ import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { hasKind } from '../../../../wire/model/permissions/patterns.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import type { Machine } from '../../../machine/index.ts'
-import { DATABASES, databaseOf } from '../../../redis-keyspace/base/names.ts'
+import { DATABASES, databaseOf, withoutDatabase } from '../../../redis-keyspace/base/names.ts'
 import { pageSizeOf } from '../listings.ts'
 import type { QueryContext } from '../table/row.ts'
 import { TopK } from '../top-k.ts'
@@ -77,11 +77,22 @@ function* valueNames(machine: Machine, prefix: string, after: string): Iterable<
   }
 }
 
-/** A search applies to all databases, unless it begins with one. It may have characters that names escape. */
+/**
+ * A search applies to all databases, unless it begins with one. It is the beginning of a name in the cluster, or of a key
+ * as Redis clients write it. The escape of a key's last dot or percent sign depends on what follows, so each case is tried.
+ */
 function searchedPrefixes(search: string): string[] {
-  const escaped = search.replace(/[\s\p{Cc}*#]/gu, (character) => encodeName(character))
-  if (databaseOf(escaped) > 0) return [escaped]
-  return Array.from({ length: DATABASES }, (_, database) => (database === 0 ? escaped : `db${database}.${escaped}`))
+  const [only, text] = [databaseOf(search), withoutDatabase(search)]
+  const asName = text.replace(/[\s\p{Cc}*#]/gu, (character) => encodeName(character))
+  const databases = only > 0 ? [only] : Array.from({ length: DATABASES }, (_, database) => database)
+  const prefixes = databases.flatMap((database) => {
+    const asKeys = ['', 'x', '00'].map((rest) => {
+      const name = encodeName(text + rest, Math.sign(database))
+      return name.slice(0, name.length - rest.length)
+    })
+    return [asName, ...asKeys].map((prefix) => (database === 0 ? prefix : `db${database}.${prefix}`))
+  })
+  return [...new Set(prefixes)]
 }
 
 /**
