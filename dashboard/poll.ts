@@ -123,11 +123,13 @@ export class Poll<T> {
     if (this.#stop.signal.aborted) return
     const durationMs = performance.now() - startMs
     if (isUnanswered(answer.error)) {
+      // The whole page is stale until this request is answered, so it does not wait for its interval. But if it fails
+      // again while the node answers others, it may fail for its cost, and must not come more often.
+      const mayBeCostly = this.#isStale && (durationMs >= RETRY_MS || answer.error.code === 'Overloaded')
       this.#setStale(answer.error)
-      // If the node has answered others meanwhile, this request may fail for its cost, and must not come more often.
       const othersAnswered = [...polls].some((poll) => poll !== this && Number(poll.#answeredAt) > startedAt)
       const everyMs = this.#everyMs === ONCE ? SECOND : this.#everyMs
-      return this.#runIn(othersAnswered ? throttled(everyMs, durationMs) : RETRY_MS)
+      return this.#runIn(mayBeCostly && othersAnswered ? throttled(everyMs, durationMs) : RETRY_MS)
     }
     this.#isDone = this.#everyMs === ONCE
     this.#show(answer)

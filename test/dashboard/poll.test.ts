@@ -46,6 +46,16 @@ it('An unanswered request is repeated soon, unless the node answers others', asy
   expect(starts).toEqual([0, 2_500, 10_500])
 })
 
+it.each([
+  ['one slow failure', 1, 3_000, 3_500],
+  ['several quick failures', 3, 400, 2_700],
+])('A rare request does not keep the page stale for its interval after %s', async (_, failures, failMs, lastMs) => {
+  poll(100, async () => 'status')
+  const { starts } = poll(15_000, async () => failures-- > 0 && after(failMs).then(() => Promise.reject(timeout)))
+  await vi.advanceTimersByTimeAsync(4_000)
+  expect([starts.at(-1), pageStaleness()]).toEqual([lastMs, undefined])
+})
+
 it('An outage keeps its time, and its end refreshes everything', async () => {
   let isDown = false
   const load = async () => isDown && Promise.reject(timeout)
