@@ -157,7 +157,7 @@ function Layout({ session }: { readonly session: Session }) {
           )}
         </span>
       </header>
-      <main class={staleness && 'stale'}>
+      <main class={staleness && 'stale'} tabIndex={-1}>
         <StaleNotice staleness={staleness} status={status} />
         <Failure error={error} />
         {answer === undefined && error === undefined && <p class="nothing">Loading…</p>}

@@ -1,5 +1,5 @@
 /** The login form, which also asks for the user if several trust a token. */
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Credentials, Rejection } from './session.ts'
 import { useTitle } from './title.ts'
 
@@ -13,15 +13,19 @@ interface LoginProps {
 
 export function Login({ rejection, credentials, logIn }: LoginProps) {
   useTitle('Log in', 'meshmq')
-  const [user, setUser] = useState('')
+  const [user, setUser] = useState(credentials?.password === undefined ? '' : (credentials.user ?? ''))
   const [secret, setSecret] = useState('')
+  const form = useRef<HTMLFormElement>(null)
+  // After a refusal the name is kept, so the user goes on with the password.
+  const first = rejection.users !== undefined ? 'button' : credentials === undefined ? 'input' : '[type=password]'
+  useLayoutEffect(() => form.current!.querySelector<HTMLElement>(first)?.focus(), [first])
   const submit = (event: Event) => {
     event.preventDefault()
     logIn(user === '' ? { token: secret } : { user, password: secret })
   }
   const choices = rejection.users
   return (
-    <form class="login" onSubmit={submit}>
+    <form class="login" ref={form} onSubmit={submit}>
       <h1>meshmq</h1>
       {choices !== undefined && <p>Several users trust your identity. Choose one, or log in with other credentials.</p>}
       {choices?.map((choice) => (

@@ -26,4 +26,6 @@ export const featureVersions = {
   waitingAcks: 11,
   /** The patterns `#key:STREAM/PATTERN` of the permission `read`. */
   keyPatterns: 11,
+  /** The option `throttled` of the query `connections`, which older nodes would ignore. */
+  throttledFilter: 11,
 } as const satisfies Record<string, number>

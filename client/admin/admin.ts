@@ -4,6 +4,7 @@
  */
 
 import type { ConnectionPage, QueueOverride, QueuePage, TopicRoute, UserInfo } from '../../wire/frames/queries.ts'
+import { featureVersions } from '../../wire/machine-version.ts'
 import type { LimitName, LimitUsage } from '../../wire/model/cluster-limits.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { LINKS_STORE, type LinkStats } from '../../wire/model/links/link.ts'
@@ -122,9 +123,13 @@ export class Admin {
 
   /** Returns one page of the list of clients that are connected to any node of the cluster. */
   async connections(options?: ConnectionPageOptions): Promise<ConnectionPage> {
-    return await this.#session.queries.ask('connections', readConnectionPageOptions(options), {
-      signal: options?.signal,
-    })
+    const [query, signal] = [readConnectionPageOptions(options), options?.signal]
+    const { machineVersion, queries } = this.#session
+    if (query.throttled) {
+      const timeoutMs = this.#settings.publishTimeoutMs
+      await machineVersion.until(featureVersions.throttledFilter, 'the option throttled', timeoutMs, signal)
+    }
+    return await queries.ask('connections', query, { signal })
   }
 
   /**

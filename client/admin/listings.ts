@@ -3,7 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { HistoryRow, QueryRequest } from '../../wire/frames/queries.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
-import { wholeNumber } from '../base/option-values.ts'
+import { flag, wholeNumber } from '../base/option-values.ts'
 import { rejectUnknown } from '../base/options.ts'
 
 /** The highest `limit` of `admin.queuePage` and `admin.connections`: a node lists no more than this in one page. */
@@ -68,6 +68,8 @@ export interface QueuePageOptions extends PageOptions {
 export interface ConnectionPageOptions extends PageOptions {
   /** The sort key. Default `client`, the name of the client. */
   readonly sort?: ConnectionOrder | undefined
+  /** With `true` only the connections that a quota on rates slows down. Default `false`. */
+  readonly throttled?: boolean | undefined
 }
 
 export const serviceOrders = ['name', 'instances', 'rate', 'inFlight', 'errors', 'latency'] as const
@@ -96,6 +98,8 @@ export interface HistoryPoint extends Omit<HistoryRow, 'atMs'> {
   readonly at: Date
 }
 
+const PAGE_OPTIONS = ['search', 'sort', 'descending', 'offset', 'limit', 'signal'] as const
+
 type PageQuery = QueryRequest<'queuePage'>
 
 export function readQueuePageOptions({ queue, ...options }: QueuePageOptions = {}): PageQuery {
@@ -103,8 +107,11 @@ export function readQueuePageOptions({ queue, ...options }: QueuePageOptions = {
   return { ...readPageOptions('queuePage', options, queueOrders), ...(queue !== undefined && { name: queue }) }
 }
 
-export function readConnectionPageOptions(options: ConnectionPageOptions = {}): PageQuery {
-  return readPageOptions('connections', options, connectionOrders)
+export function readConnectionPageOptions(all: ConnectionPageOptions = {}): QueryRequest<'connections'> {
+  rejectUnknown('connections', all, [...PAGE_OPTIONS, 'throttled'])
+  const { throttled, ...options } = all
+  const query = readPageOptions('connections', options, connectionOrders)
+  return flag('throttled', throttled, false) ? { ...query, throttled: true } : query
 }
 
 export function historyPoint({ atMs, ...stats }: HistoryRow): HistoryPoint {
@@ -116,7 +123,7 @@ export function readPageOptions<Order extends string>(
   options: PageOptions & { readonly sort?: Order | undefined },
   orders: readonly Order[],
 ): PageQuery {
-  rejectUnknown(call, options, ['search', 'sort', 'descending', 'offset', 'limit', 'signal'])
+  rejectUnknown(call, options, PAGE_OPTIONS)
   const { search, sort = orders[0]!, descending = false, offset = 0, limit = 50 } = options
   if (search !== undefined && typeof search !== 'string') throw new MeshError('Validation', 'search must be a string')
   if (!orders.includes(sort)) throw new MeshError('Validation', `sort must be one of ${orders.join(', ')}`)

@@ -55,6 +55,8 @@ export class VirtualHosts {
     rejectUnknown('addVirtualHost', options, ['adopt', 'metadata', 'signal'], 'second')
     const { adopt = false, metadata, signal } = options ?? {}
     if (metadata === undefined || virtualHost !== ROOT_HOST) checkVirtualHost(virtualHost)
+    // The cluster accepts such a name, since definitions from RabbitMQ or from an earlier release may have it.
+    if (virtualHost.trim() === '') throw new MeshError('Validation', 'the name of the virtual host has only spaces')
     if (metadata !== undefined) {
       const problem = virtualHostMetadataProblem(metadata)
       if (problem !== undefined) throw new MeshError('Validation', problem)

@@ -6,7 +6,7 @@ import type { ExchangeBinding } from '../../wire/frames/control.ts'
 import { headersText } from '../../wire/message/header-text.ts'
 import { type ExchangeTarget, TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
 import { Action, refuseIf } from '../parts/action.tsx'
-import { LinesField, pairsIn, SelectField, TextField } from '../parts/fields.tsx'
+import { LinesField, nameIn, pairsIn, SelectField, TextField } from '../parts/fields.tsx'
 import { useMay } from '../permissions.ts'
 import { useClient } from '../session.ts'
 
@@ -33,7 +33,7 @@ const destinations = [
 export function Bind(props: BindProps) {
   const client = useClient()
   const bind = async (values: FormData) => {
-    const other = String(values.get('other'))
+    const other = nameIn(values, 'other')
     const ends =
       'queue' in props
         ? { exchange: other, queue: props.queue }

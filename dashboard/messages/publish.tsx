@@ -1,5 +1,5 @@
 /** The actions that publish one message: on a topic, to a queue, or to an exchange. */
-import type { Exchange, PubAck, PublishOptions } from '../../client/browser.ts'
+import { type Exchange, MeshError, type PubAck, type PublishOptions } from '../../client/browser.ts'
 import { encodeChecked } from '../../client/message/encode.ts'
 import { attributesOf } from '../../client/publish/publish-options.ts'
 import { RawClient } from '../../client/raw/index.ts'
@@ -13,6 +13,7 @@ import {
   LinesField,
   MoreFields,
   NumberField,
+  nameIn,
   numberIn,
   pairsIn,
   parseJson,
@@ -44,7 +45,7 @@ export function PublishOnTopic() {
       }
       run={(values) => {
         const { body, options } = messageIn(values)
-        return client.publish(String(values.get('topic')), body, options).then(published)
+        return client.publish(nameIn(values, 'topic'), body, options).then(published, failUnroutable)
       }}
     />
   )
@@ -75,7 +76,9 @@ export function PublishToExchange({ exchange: { exchange, delayed } }: { readonl
     const headers = headersText(options.headers ?? {})
     const destination = exchangeDestination({ exchange, keys: [String(values.get('routingKey'))], headers })
     checkDestination(destination)
-    return published(await raw.send(destination, encodeChecked(body, options), attributesOf(options, true)))
+    return raw
+      .send(destination, encodeChecked(body, options), attributesOf(options, true))
+      .then(published, failUnroutable)
   }
   if (!useMay()('publishTo')) return null
   return (
@@ -91,6 +94,15 @@ export function PublishToExchange({ exchange: { exchange, delayed } }: { readonl
       }
       run={publish}
     />
+  )
+}
+
+/** Replaces the SDK's advice, which names options that the dialogs do not have. */
+function failUnroutable(error: Error): never {
+  if (!(error instanceof MeshError) || error.code !== 'Unroutable') throw error
+  throw new MeshError(
+    'Unroutable',
+    'the message reaches no queue or stream. Add a binding on the page of a queue first.',
   )
 }
 

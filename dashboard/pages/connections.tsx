@@ -7,8 +7,10 @@ import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, List, listOptions, Pager, Search } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { PermissionHint } from '../parts/permission-hint.tsx'
 import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
+import { changeParams } from '../route.ts'
 import { useClient } from '../session.ts'
 
 const sorts = ['client', 'node', 'consumers', 'unsettled'] as const
@@ -31,16 +33,25 @@ const columns: readonly Column[] = [
 ]
 
 export function Connections({ route }: PageProps) {
-  const client = useClient()
-  const options = listOptions(route, sorts)
+  const [client, may] = [useClient(), useMay()]
+  const options = { ...listOptions(route, sorts), throttled: route.params.get('throttled') === 'true' }
   const { value, error } = usePoll(() => client.admin.connections(options), 2 * SECOND, JSON.stringify(options))
   return (
     <>
       <div class="title">
         <h1>Connections</h1>
         <Search route={route} label="Search names and addresses" />
+        <label class="choice">
+          <input
+            type="checkbox"
+            checked={options.throttled}
+            onChange={({ currentTarget }) => changeParams(route, { offset: 0, throttled: currentTarget.checked })}
+          />
+          Only throttled
+        </label>
       </div>
       <Failure error={error} />
+      {value !== undefined && !may('manage') && <PermissionHint action="Disconnecting a client" needs="‘manage’" />}
       {value !== undefined && (
         <>
           <List route={route} columns={columns} sort={options.sort} descending={options.descending}>
@@ -92,6 +103,7 @@ function Row({ connection }: { readonly connection: Connection }) {
         ) : (
           <div class="quiet">{protocol + from}</div>
         )}
+        {user && <div class="narrow">user {user}</div>}
         {isThrottled && (
           <span class="badge warning" title="A quota on its user's rates slows it down">
             throttled

@@ -1,10 +1,12 @@
 /** The list of exchanges. */
+import { searching } from '../../wire/model/management/search.ts'
 import { ExchangeBadges } from '../exchanges/badges.tsx'
 import { DeclareExchange } from '../exchanges/declare-exchange.tsx'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { prefixIn, VirtualHostFilter } from '../parts/virtual-host.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
@@ -15,7 +17,8 @@ export function Exchanges({ route }: PageProps) {
   const { admin } = useClient()
   const { value: exchanges, error } = usePoll(() => admin.exchanges(), 3 * SECOND)
   const { search, offset, limit } = listOptions(route, ['name'])
-  const found = exchanges?.filter(({ exchange }) => exchange.toLowerCase().includes(search.toLowerCase()))
+  const fits = searching(search)
+  const found = exchanges?.filter(({ exchange }) => exchange.startsWith(prefixIn(route)) && fits(exchange))
   return (
     <>
       <div class="title">
@@ -26,6 +29,7 @@ export function Exchanges({ route }: PageProps) {
         </p>
       </div>
       <Failure error={error} />
+      <VirtualHostFilter route={route} />
       <Table columns={columns}>
         {found?.slice(offset, offset + limit).map((row) => (
           <tr key={row.exchange}>

@@ -35,6 +35,7 @@ export function Overview({ route, status }: PageProps) {
   )
   const isEmpty = page?.queues.every(({ queue, ready }) => queue === DEAD_LETTERS && ready === 0)
   const now = page?.messages
+  const deadLetters = page?.deadLetters ?? 0
   return (
     <>
       <div class="title">
@@ -46,16 +47,17 @@ export function Overview({ route, status }: PageProps) {
       {isEmpty && <FirstSteps />}
       <Stats
         stats={[
-          { label: 'Ready', value: countOrDash(now?.ready) },
+          { label: 'Ready', value: countOrDash(now && now.ready - deadLetters) },
           { label: 'In flight', value: countOrDash(now?.unsettled) },
           { label: 'Delayed', value: countOrDash(now?.delayed) },
           ...(now?.blocked ? [{ label: 'Blocked', value: count(now.blocked) }] : []),
+          { label: 'Dead letters', value: countOrDash(now && deadLetters) },
           { label: 'Queues', value: countOrDash(status?.queues) },
           { label: 'Clients here', value: countOrDash(status?.sessions) },
           { label: 'Leader', value: status?.leader ?? 'none' },
         ]}
       />
-      <HistoryCharts history={history} />
+      <HistoryCharts history={history.map((point) => ({ ...point, ready: point.ready - (point.deadLetters ?? 0) }))} />
       {isEmpty === false && (
         <section>
           <h2>Longest queues</h2>

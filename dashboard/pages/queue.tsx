@@ -9,10 +9,12 @@ import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
 import { HistoryCharts } from '../parts/history-charts.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
+import { PermissionHint } from '../parts/permission-hint.tsx'
 import { ProtectedBadge, ProtectionNote, useProtection } from '../parts/protection.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { openTab, Tabs } from '../parts/tabs.tsx'
 import { VirtualHostBadge } from '../parts/virtual-host.tsx'
+import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { Badges } from '../queues/badges.tsx'
 import { Bindings } from '../queues/bindings.tsx'
@@ -28,6 +30,7 @@ export function QueuePage({ route }: PageProps) {
   const client = useClient()
   const name = route.name!
   const { value: stats, error } = usePoll(() => client.queue(name).stats(), SECOND)
+  const may = useMay()
   const pattern = useProtection()({ ...stats, name })
   return (
     <>
@@ -43,6 +46,9 @@ export function QueuePage({ route }: PageProps) {
         )}
         {stats !== undefined && <QueueActions queue={stats} isProtected={pattern !== undefined} />}
       </div>
+      {stats !== undefined && may('admin') && !may('manage') && !may('configure', name) && (
+        <PermissionHint action="Pausing, purging or deleting this queue" needs="‘manage’ or ‘configure’" />
+      )}
       <ProtectionNote pattern={stats && pattern} />
       {isNotFound(error) ? <Nothing>There is no such queue.</Nothing> : <Failure error={error} />}
       {stats !== undefined && (

@@ -1,12 +1,14 @@
 /** The list of all queues. */
 
 import type { QueueRow } from '../../client/browser.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { count, duration, rate } from '../format.ts'
 import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
 import { type Column, List, listOptions, offsetOf, Pager, Search } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { ProtectedBadge, useProtection } from '../parts/protection.tsx'
+import { prefixIn, VirtualHostFilter } from '../parts/virtual-host.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { Badges } from '../queues/badges.tsx'
 import { DeclareQueue } from '../queues/declare-queue.tsx'
@@ -52,9 +54,17 @@ export function Queues({ route }: PageProps) {
   const client = useClient()
   const protectionOf = useProtection()
   const options = listOptions(route, sorts)
-  const { value, error } = usePoll(() => client.admin.queuePage(options), 2 * SECOND, JSON.stringify(options))
+  const { limit: max, ...order } = options
+  const query = { ...order, max, prefix: prefixIn(route) }
+  const { value, error } = usePoll(
+    () => RawClient.of(client).query('queuePage', query),
+    2 * SECOND,
+    JSON.stringify(query),
+  )
   const ofBullmq = { search: options.search, offset: offsetOf(route.params, BULLMQ_OFFSET) }
   const bullmq = usePoll(() => client.admin.bullmqQueues(ofBullmq), 2 * SECOND, JSON.stringify(ofBullmq))
+  // BullMQ's queues belong to no virtual host.
+  const ofFramework = query.prefix === '' ? bullmq.value : undefined
   return (
     <>
       <div class="title">
@@ -66,6 +76,7 @@ export function Queues({ route }: PageProps) {
         </p>
       </div>
       <Failure error={error ?? bullmq.error} />
+      <VirtualHostFilter route={route} />
       {value !== undefined && (
         <>
           <List route={route} columns={columns} sort={options.sort} descending={options.descending}>
@@ -73,13 +84,13 @@ export function Queues({ route }: PageProps) {
               <Row key={queue.queue} queue={queue} pattern={protectionOf({ ...queue, name: queue.queue })} />
             ))}
           </List>
-          {value.total === 0 && !bullmq.value?.total && (
+          {value.total === 0 && !ofFramework?.total && (
             <Nothing>{options.search === '' ? 'There are no queues.' : 'No queue matches.'}</Nothing>
           )}
           <Pager route={route} offset={options.offset} total={value.total} />
         </>
       )}
-      {bullmq.value !== undefined && <BullmqQueues route={route} page={bullmq.value} offset={ofBullmq.offset} />}
+      {ofFramework !== undefined && <BullmqQueues route={route} page={ofFramework} offset={ofBullmq.offset} />}
     </>
   )
 }

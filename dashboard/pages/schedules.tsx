@@ -1,4 +1,5 @@
 /** The list of schedules. */
+import { searching } from '../../wire/model/management/search.ts'
 import type { ScheduleProblemKind } from '../../wire/model/schedule.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
@@ -38,7 +39,8 @@ export function Schedules({ route }: PageProps) {
   const client = useClient()
   const { value: schedules, error } = usePoll(() => client.schedules(), 2 * SECOND)
   const { search, offset, limit } = listOptions(route, ['name'])
-  const found = schedules?.filter(({ id }) => id.toLowerCase().includes(search.toLowerCase()))
+  const fits = searching(search)
+  const found = schedules?.filter(({ id }) => fits(id))
   return (
     <>
       <div class="title">

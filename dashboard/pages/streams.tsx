@@ -1,5 +1,6 @@
 /** The list of streams. */
 
+import { searching } from '../../wire/model/management/search.ts'
 import { bytes, count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
@@ -27,7 +28,8 @@ export function Streams({ route }: PageProps) {
   const { value: streams, error } = usePoll(() => admin.streams(), 2 * SECOND)
   const protectionOf = useProtection()
   const { search, offset, limit } = listOptions(route, ['name'])
-  const found = streams?.filter(({ stream }) => stream.toLowerCase().includes(search.toLowerCase()))
+  const fits = searching(search)
+  const found = streams?.filter(({ stream }) => fits(stream))
   return (
     <>
       <div class="title">

@@ -1,11 +1,20 @@
 /** One user: permissions, credentials and quotas, and the administrator's actions. */
 import type { CustomerUsage, UserChanges, UserInfo } from '../../client/browser.ts'
+import { claimWarnings, patternWarnings } from '../../wire/model/permissions/warnings.ts'
 import { isSizeQuota } from '../../wire/model/quotas.ts'
 import { bytes, count, exactBytes } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action, refuseIf } from '../parts/action.tsx'
 import { changedDenied, changedQuotas, DeniedFields, QUOTAS, QuotaFields, quotaLabels } from '../parts/limit-fields.tsx'
-import { NewToken, PasswordFields, secretsFrom, TokenField, TrustField, trustWarning } from '../parts/login-fields.tsx'
+import {
+  NewToken,
+  PasswordFields,
+  secretsFrom,
+  TokenField,
+  TrustField,
+  trustWarning,
+  warningText,
+} from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { changedPermissions, PermissionFields, textOf } from '../parts/permission-fields.tsx'
 import { SECOND, usePoll } from '../poll.ts'
@@ -57,8 +66,9 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
   const { user: name, rights, denied, quotas } = user
   const { admin } = useClient()
   const changePermissions = async (values: FormData) => {
-    await change({ rights: changedPermissions(values, rights) })
-    return `The permissions of ${name} are changed.`
+    const changes = { rights: changedPermissions(values, rights) }
+    await change(changes)
+    return `The permissions of ${name} are changed.${warningText(claimWarnings(name, changes, user.trust !== undefined))}`
   }
   const changePassword = async (values: FormData) => {
     await change({ ...secretsFrom(values), scram: values.has('scram') })
@@ -212,7 +222,9 @@ function Customers({ customers }: { readonly customers: readonly CustomerUsage[]
   )
 }
 
-function Permissions({ user: { rights, denied = {} } }: { readonly user: UserInfo }) {
+function Permissions({ user }: { readonly user: UserInfo }) {
+  const { rights, denied = {} } = user
+  const warnings = [...patternWarnings(user), ...claimWarnings(user.user, user, user.trust !== undefined)]
   const exceptions = Object.entries(denied).map(
     ([permission, patterns]) => [`${permission}, denied`, patterns] as const,
   )
@@ -220,6 +232,11 @@ function Permissions({ user: { rights, denied = {} } }: { readonly user: UserInf
   return (
     <section>
       <h2>Permissions</h2>
+      {warnings.map((warning) => (
+        <p key={warning} class="notice">
+          Warning: {warning}.
+        </p>
+      ))}
       {given.length === 0 && <Nothing>None yet.</Nothing>}
       <dl class="details">
         {given.map(([permission, value]) => (

@@ -2,11 +2,14 @@
 
 import type { UserInfo } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
+import { searching } from '../../wire/model/management/search.ts'
+import { claimWarnings } from '../../wire/model/permissions/warnings.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action, refuseIf } from '../parts/action.tsx'
+import { nameIn } from '../parts/fields.tsx'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
-import { LoginFields, NewToken, secretsFrom, trustWarning } from '../parts/login-fields.tsx'
+import { LoginFields, NewToken, secretsFrom, trustWarning, warningText } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { changedPermissions, PermissionFields } from '../parts/permission-fields.tsx'
 import { SECOND, usePoll } from '../poll.ts'
@@ -27,7 +30,8 @@ export function Users({ route }: PageProps) {
   const { value, error } = usePoll(() => RawClient.of(client).query('users', { consistent: true }), 3 * SECOND)
   const { users, isOpen = false } = value ?? {}
   const { search, offset, limit } = listOptions(route, ['name'])
-  const found = users?.filter(({ user }) => user.toLowerCase().includes(search.toLowerCase())) ?? []
+  const fits = searching(search)
+  const found = users?.filter(({ user }) => fits(user)) ?? []
   return (
     <>
       <div class="title">
@@ -66,12 +70,14 @@ export function Users({ route }: PageProps) {
 function AddUser({ isFirst }: { readonly isFirst: boolean }) {
   const { admin } = useClient()
   const add = async (values: FormData) => {
-    const name = String(values.get('name'))
+    const name = nameIn(values, 'name')
     const secrets = secretsFrom(values)
     const exists = (await admin.users()).some(({ user }) => user === name)
     refuseIf(exists, `the user ${name} exists already`)
-    const warning = await trustWarning(admin, secrets)
-    await admin.setUser(name, { ...secrets, rights: changedPermissions(values) })
+    const rights = changedPermissions(values)
+    const ofClaims = claimWarnings(name, { rights }, secrets.trust !== undefined)
+    const warning = (await trustWarning(admin, secrets)) + warningText(ofClaims)
+    await admin.setUser(name, { ...secrets, rights })
     return (
       <>
         {warning === '' ? `${name} can log in.` : `${name} is added.${warning}`} <NewToken {...secrets} />

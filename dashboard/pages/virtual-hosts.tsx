@@ -5,7 +5,7 @@ import { allOf, ROOT_HOST } from '../../wire/model/virtual-host.ts'
 import { count, counted } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action, refuseIf } from '../parts/action.tsx'
-import { CheckField, SelectField, TextField } from '../parts/fields.tsx'
+import { CheckField, nameIn, SelectField, TextField } from '../parts/fields.tsx'
 import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { useMay } from '../permissions.ts'
@@ -16,8 +16,8 @@ import { useClient } from '../session.ts'
 const columns: readonly Column[] = [
   { label: 'Virtual host' },
   { label: 'Full names', isMinor: true, title: 'The pattern for permissions and overrides' },
-  { label: 'Queues', isNumber: true },
-  { label: 'Exchanges', isNumber: true },
+  { label: 'Queues', isNumber: true, title: 'Its queues and streams' },
+  { label: 'Exchanges', isNumber: true, title: 'Without the built-in ones' },
   { label: '', isNumber: true },
 ]
 
@@ -27,7 +27,7 @@ export function VirtualHosts({ route }: PageProps) {
   const { value: hosts, error } = usePoll(() => admin.virtualHosts(), 3 * SECOND)
   const { offset, limit } = listOptions(route, ['name'])
   const add = async (values: FormData) => {
-    const name = String(values.get('name'))
+    const name = nameIn(values, 'name')
     const exists = name === ROOT_HOST || (await admin.virtualHosts()).some((host) => host.name === name)
     refuseIf(exists, `the virtual host ${name} exists already`)
     await admin.addVirtualHost(name, { adopt: values.has('adopt') })
@@ -67,10 +67,10 @@ export function VirtualHosts({ route }: PageProps) {
               <code>{allOf(host.prefix)}</code>
             </td>
             <td class="number">
-              <a href={linkTo('queues', undefined, { search: `${host.prefix}.` })}>{count(host.queues)}</a>
+              <a href={linkTo('queues', undefined, { vhost: host.name })}>{count(host.queues)}</a>
             </td>
             <td class="number">
-              <a href={linkTo('exchanges', undefined, { search: `${host.prefix}.` })}>{count(host.exchanges)}</a>
+              <a href={linkTo('exchanges', undefined, { vhost: host.name })}>{count(host.exchanges)}</a>
             </td>
             <td class="number">{isAdmin && <RemoveVirtualHost host={host} />}</td>
           </tr>

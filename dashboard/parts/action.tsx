@@ -41,15 +41,26 @@ export function Action(action: ActionProps) {
   const [client, may] = [useClient(), useMay()]
   const follow: OpenAction['follow'] = useRef(undefined)
   useLayoutEffect(() => void (action.isLive && follow.current?.(action)))
+  const button = useRef<HTMLButtonElement>(null)
+  // A button may go with its row after its dialog has closed.
+  useLayoutEffect(() => {
+    const element = button.current
+    return () => void (document.activeElement === element && focusPage())
+  }, [])
   return (
     <button
       type="button"
+      ref={button}
       class={action.isDangerous ? 'danger' : action.isMain ? 'main' : ''}
       onClick={() => openDialog({ ...action, client, may, follow })}
     >
       {action.label}
     </button>
   )
+}
+
+function focusPage(): void {
+  document.querySelector('main')?.focus({ preventScroll: true })
 }
 
 /** Holds the dialogs of all actions within it, so that they outlast a page, and a session that an action has ended. */
@@ -133,10 +144,22 @@ function Dialog({ action, remove }: { readonly action: OpenAction; readonly remo
     // Password fields are cleared as soon as the action has ended.
     const passwords = [...form.querySelectorAll<HTMLInputElement>('input[type=password]')]
     for (const input of passwords) input.value = ''
-    passwords[0]?.focus()
+  }
+  // The submit button was disabled while the action ran, and so has lost the focus.
+  useLayoutEffect(() => {
+    if (type !== 'ended' && error === undefined) return
+    const field = type === 'asking' ? 'input[type=password], [type=submit]' : 'input[readonly]'
+    const target = dialog.current!.querySelector<HTMLElement>(field) ?? cancel.current!
+    target.focus()
+  }, [type, error])
+  const onClose = (): void => {
+    if (dialog.current?.open) return
+    // The browser returns the focus to the action's button, but the action may have removed that.
+    if (!document.activeElement?.closest('main, header, nav')) focusPage()
+    if (type !== 'running') remove()
   }
   return (
-    <dialog ref={dialog} aria-label={label} onClose={() => type !== 'running' && !dialog.current?.open && remove()}>
+    <dialog ref={dialog} aria-label={label} onClose={onClose}>
       <form
         onSubmit={(event) => {
           event.preventDefault()

@@ -123,6 +123,11 @@ export function textIn(values: FormData, name: string): string | undefined {
   return String(values.get(name) ?? '') || undefined
 }
 
+/** Returns the name in a form field, without the spaces around it that pasting often adds. */
+export function nameIn(values: FormData, name: string): string {
+  return String(values.get(name)).trim()
+}
+
 /** Returns the number in a form field, or undefined if the field is empty. A `DurationField` gives milliseconds. */
 export function numberIn(values: FormData, name: string): number | undefined {
   const text = textIn(values, name)

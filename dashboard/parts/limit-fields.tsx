@@ -87,6 +87,6 @@ export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns 
 }
 
 export function changedDenied(values: FormData, former: DeniedPatterns = {}): DeniedPatterns {
-  const all = DENIABLE.map((permission) => [permission, patternsFrom(values, permission)] as const)
+  const all = DENIABLE.map((permission) => [permission, patternsFrom(values, permission, former[permission])] as const)
   return Object.fromEntries(all.filter(([permission, patterns]) => textOf(patterns) !== textOf(former[permission])))
 }

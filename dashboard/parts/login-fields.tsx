@@ -86,6 +86,11 @@ export function secretsFrom(values: FormData): Secrets {
 /** The sentences to append to a result if a new rule may match nobody. Ask before the change, which may end the session. */
 export async function trustWarning(admin: Client['admin'], { trust }: Secrets): Promise<string> {
   const warnings = trust === undefined ? [] : trustWarnings(Object.keys(trust), await admin.cluster())
+  return warningText(warnings)
+}
+
+/** The sentences to append to the result of an action. */
+export function warningText(warnings: readonly string[]): string {
   return warnings.map((warning) => ` Warning: ${warning}.`).join('')
 }
 

@@ -1,6 +1,7 @@
 /** The members of the cluster, and the state of the node that serves the page. */
 
 import type { ClusterMember, NodeResources } from '../../client/browser.ts'
+import { installText, quorumText } from '../../wire/model/management/member-text.ts'
 import { bytes, count } from '../format.ts'
 import { dashboardOf, type NodeStatus } from '../status.ts'
 import { Detail } from './details.tsx'
@@ -14,9 +15,12 @@ interface NodeDetailsProps {
 
 export function NodeDetails({ status, resources }: NodeDetailsProps) {
   const { machine } = status
+  const voters = status.members.filter(({ role }) => role === 'voter').length
+  const spareVoters = status.spareVoters ?? resources?.find(({ node }) => node === status.leader)?.spareVoters
   return (
     <>
       <h2>Members</h2>
+      {spareVoters !== undefined && <p>{quorumText(voters, spareVoters)}.</p>}
       <div class="scroll">
         <table class="list">
           <thead>
@@ -36,9 +40,7 @@ export function NodeDetails({ status, resources }: NodeDetailsProps) {
                 key={member.id}
                 member={member}
                 status={status}
-                lagEntries={
-                  member.progress?.lagEntries ?? resources?.find(({ node }) => node === member.id)?.lagEntries
-                }
+                resources={resources?.find(({ node }) => node === member.id)}
               />
             ))}
           </tbody>
@@ -71,10 +73,11 @@ export function NodeDetails({ status, resources }: NodeDetailsProps) {
 interface MemberRowProps {
   readonly member: ClusterMember
   readonly status: NodeStatus
-  readonly lagEntries: number | undefined
+  readonly resources: NodeResources | undefined
 }
 
-function MemberRow({ member, status, lagEntries }: MemberRowProps) {
+function MemberRow({ member, status, resources }: MemberRowProps) {
+  const lagEntries = member.progress?.lagEntries ?? resources?.lagEntries
   const { id, connected, down, role, url } = member
   const isLeader = id === status.leader
   return (
@@ -83,6 +86,7 @@ function MemberRow({ member, status, lagEntries }: MemberRowProps) {
       <td>
         <i class={`dot ${connected ? 'good' : 'bad'}`} />
         {connected ? 'connected' : down ? 'down' : 'unreachable'}
+        {resources?.install && <div class="quiet">{installText(resources.install, bytes)}</div>}
       </td>
       <td>{isLeader ? 'leader' : role}</td>
       <td class="number">{isLeader ? count(0) : lagEntries === undefined ? '–' : count(lagEntries)}</td>

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { UserRights } from '../../client/browser.ts'
-import { placeholderWarnings } from '../../wire/model/permissions/placeholders.ts'
+import { patternWarnings } from '../../wire/model/permissions/warnings.ts'
 
 type Permission = keyof UserRights
 
@@ -74,7 +74,7 @@ export function PatternField({ name, value, children }: PatternFieldProps) {
         spellcheck={false}
         defaultValue={textOf(value)}
         onInput={({ currentTarget }) =>
-          setWarnings(placeholderWarnings({ rights: { read: currentTarget.value.split(/\s+/) } }))
+          setWarnings(patternWarnings({ rights: { read: patternsIn(currentTarget.value) } }))
         }
       />
       {warnings.length > 0 && <span role="status">Warning: {warnings[0]}.</span>}
@@ -82,14 +82,23 @@ export function PatternField({ name, value, children }: PatternFieldProps) {
   )
 }
 
-export function patternsFrom(values: FormData, name: string): string[] {
-  return String(values.get(name)).match(/\S+/g) ?? []
+/** A comma beside a space or at an end is a separator. Any other one stays, since names may have commas. */
+function patternsIn(text: string): string[] {
+  return text.match(/[^\s,](?:\S*[^\s,])?/g) ?? []
+}
+
+/** A field that was not edited keeps its `former` patterns, even one that ends with a comma. */
+export function patternsFrom(values: FormData, name: string, former: UserRights[Permission]): readonly string[] {
+  const text = String(values.get(name))
+  return typeof former === 'object' && text === textOf(former) ? former : patternsIn(text)
 }
 
 /** Returns only the changed permissions, so that concurrent changes of the others are not overwritten. */
 export function changedPermissions(values: FormData, former: UserRights = {}): UserRights {
   const plainOnes = Object.keys(plain).map((permission) => [permission, values.has(permission)] as const)
-  const lists = Object.keys(patterns).map((permission) => [permission, patternsFrom(values, permission)] as const)
+  const lists = Object.keys(patterns).map(
+    (permission) => [permission, patternsFrom(values, permission, former[permission as Permission])] as const,
+  )
   const changed = [...plainOnes, ...lists].filter(
     ([permission, value]) => textOf(value) !== textOf(former[permission as Permission]),
   )

@@ -2,7 +2,7 @@
 import type { QueueStats } from '../../client/browser.ts'
 import { BINDING_EXISTS, BINDING_GONE, Bind, BindingCondition, Unbind } from '../exchanges/binding.tsx'
 import { Action, refuseIf } from '../parts/action.tsx'
-import { TextField } from '../parts/fields.tsx'
+import { nameIn, TextField } from '../parts/fields.tsx'
 import { type Column, Table } from '../parts/list.tsx'
 import { Nothing } from '../parts/notice.tsx'
 import { useMay } from '../permissions.ts'
@@ -17,7 +17,7 @@ export function Bindings({ queue: stats }: { readonly queue: QueueStats }) {
   const may = useMay()
   const isBound = async (pattern: string) => (await queue.stats({ consistent: true })).bindings.includes(pattern)
   const bind = async (values: FormData) => {
-    const pattern = String(values.get('pattern'))
+    const pattern = nameIn(values, 'pattern')
     refuseIf(await isBound(pattern), BINDING_EXISTS)
     await queue.bind(pattern)
     return `${name} is bound to ${pattern}.`

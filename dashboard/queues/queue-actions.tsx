@@ -6,7 +6,7 @@ import { unreadOf } from '../../wire/model/queue-stats.ts'
 import { counted } from '../format.ts'
 import { SendToQueue } from '../messages/publish.tsx'
 import { Action } from '../parts/action.tsx'
-import { TextField } from '../parts/fields.tsx'
+import { nameIn, TextField } from '../parts/fields.tsx'
 import { UseWarning } from '../parts/use-warning.tsx'
 import { useMay } from '../permissions.ts'
 import { linkTo } from '../route.ts'
@@ -36,7 +36,7 @@ export function QueueActions({ queue: stats, isProtected }: QueueActionsProps) {
     return 'The queue is paused.'
   }
   const move = async (values: FormData) => {
-    const to = String(values.get('to'))
+    const to = nameIn(values, 'to')
     const moved = await queue.move({ to, unread: unreadOf(stats) > staying })
     return `${counted(moved, 'message')} moved to ${to}.`
   }

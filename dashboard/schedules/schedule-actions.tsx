@@ -8,6 +8,7 @@ import {
   DurationField,
   LinesField,
   MoreFields,
+  nameIn,
   numberIn,
   pairsIn,
   SelectField,
@@ -38,12 +39,12 @@ export function AddSchedule() {
   const client = useClient()
   const may = useMay()
   const add = async (values: FormData) => {
-    const id = String(values.get('id'))
+    const id = nameIn(values, 'id')
     const cron = textIn(values, 'cron')
     const rule =
       cron === undefined ? { everyMs: numberIn(values, 'everyMs')! } : { cron, timeZone: textIn(values, 'timeZone') }
     const message = {
-      [String(values.get('type'))]: String(values.get('destination')),
+      [String(values.get('type'))]: nameIn(values, 'destination'),
       ...bodyIn(values),
       headers: pairsIn(values, 'headers'),
       missed: values.get('missed') as MissedPolicy,

@@ -62,7 +62,7 @@ export function RecordBrowser({ route, stream }: BrowserProps) {
             <Form
               route={route}
               button="Jump to offset"
-              paramsOf={(values) => ({ partition: String(partition ?? 0), before: numberIn(values, 'offset')! + 1 })}
+              paramsOf={(values) => ({ partition: String(partition ?? 0), at: String(numberIn(values, 'offset')) })}
             >
               <label>
                 {stream.partitions.length > 1 ? `Offset in partition ${partition ?? 0}` : 'Offset'}
@@ -112,6 +112,7 @@ function PartitionField({ route, stream }: BrowserProps) {
   const choose = (partition: string): void => {
     location.hash = linkTo(route.page, route.name, {
       ...Object.fromEntries(route.params),
+      at: '',
       before: '',
       from: '',
       entry: '',

@@ -41,17 +41,23 @@ export function StreamMessages({ route: { page: path, name, params }, stream, pa
   const shown = [...stream.partitions.entries()].filter(([each]) => each === (partition ?? each))
   const hasOlder = page && shown.some(([each, { first }]) => first < (page.starts[each] ?? 0))
   const hasNewer = page && shown.some(([each, stats]) => endsOf(stats).readableEnd > (page.ends[each] ?? 0))
-  const isNewest = !['before', 'from', 'time', 'entry'].some((each) => params.has(each))
+  const isNewest = !['at', 'before', 'from', 'time', 'entry'].some((each) => params.has(each))
   const to = (place: Params): string =>
     linkTo(path, name, { partition: partition?.toString(), offset: params.get('offset') ?? 0, ...place })
   return (
     <div class="messages of-stream" aria-busy={page?.key !== key && error === undefined}>
       <Failure error={error} />
       {page === undefined && error === undefined && <Nothing>Reading the partitions…</Nothing>}
+      {page?.note !== undefined && page.messages.length > 0 && <p class="notice">{page.note}</p>}
       {page?.messages.length === 0 && (
-        <Nothing>{`There are no ${isNewest ? '' : params.has('before') ? 'older ' : 'later '}messages.`}</Nothing>
+        <Nothing>{`There are no ${isNewest || page.note ? '' : params.has('before') ? 'older ' : 'later '}messages.`}</Nothing>
       )}
-      <MessageTable stream={stream.stream} messages={page?.messages ?? []} showsPartitions={shown.length > 1} />
+      <MessageTable
+        stream={stream.stream}
+        messages={page?.messages ?? []}
+        showsPartitions={shown.length > 1}
+        target={page?.target}
+      />
       <nav class="pager" aria-label="Pages of messages">
         <a href={to({})} onClick={() => isNewest && setReloads(reloads + 1)}>
           Newest
@@ -68,9 +74,11 @@ interface MessageTableProps {
   readonly stream: string
   readonly messages: readonly StreamMessage[]
   readonly showsPartitions: boolean
+  /** The message to mark. */
+  readonly target?: StreamMessage | undefined
 }
 
-export function MessageTable({ stream, messages, showsPartitions }: MessageTableProps) {
+export function MessageTable({ stream, messages, showsPartitions, target }: MessageTableProps) {
   const raw = RawClient.of(useClient())
   const offsets = messages.filter(({ partition }) => partition === 0).map(({ offset }) => offset)
   const readIds = async () => {
@@ -84,10 +92,10 @@ export function MessageTable({ stream, messages, showsPartitions }: MessageTable
         const { partition, offset, key, timestamp, kafka } = message
         const redisId = partition === 0 ? redisIds?.get(offset) : undefined
         return (
-          <tr key={`${partition} ${offset}`}>
+          <tr key={`${partition} ${offset}`} aria-current={message === target ? 'true' : undefined}>
             <td>
               <a
-                href={linkTo('streams', stream, { partition: String(partition), before: offset + 1 })}
+                href={linkTo('streams', stream, { partition: String(partition), at: String(offset) })}
                 title="Show it in its partition"
               >
                 {showsPartitions ? `${partition}:${offset}` : count(offset)}

@@ -1,5 +1,6 @@
 /** The status of a node. The package ships these types, so they must not depend on the state machine. */
 import type { Role } from '../../raft/index.ts'
+import type { InstallProgress } from '../../wire/model/management/member.ts'
 import type { MemoryStatus } from '../../wire/model/management/memory.ts'
 import type { FailingScript } from '../../wire/model/management/problems.ts'
 
@@ -46,6 +47,10 @@ export interface NodeStatus {
   readonly transferee?: string
   /** The index of the checkpoint that this node is fetching from the leader. */
   readonly installing?: number
+  /** How far this node has got with that checkpoint. */
+  readonly install?: InstallProgress
+  /** How many more voters may fail. Only the leader reports this. */
+  readonly spareVoters?: number
   /** The number of log entries whose message bodies are missing on this node, and not yet restored from a peer. */
   readonly missingBodies: number
   /** Whether the free space on this node's disk is below the amount that the node keeps in reserve. */

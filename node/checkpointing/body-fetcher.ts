@@ -27,6 +27,8 @@ export interface BodyFetcherOptions {
   readonly retain: (entries: readonly Entry[]) => Promise<void>
 }
 
+type OnStored = (entries: readonly Entry[]) => void
+
 export class BodyFetcher {
   readonly #options: BodyFetcherOptions
 
@@ -36,19 +38,29 @@ export class BodyFetcher {
 
   /**
    * Fetches and stores the wanted log entries, asking each peer in turn for those that are still missing. Resolves with
-   * the indexes that no peer returned. Rejects when the disk fails.
+   * the indexes that no peer returned. Rejects when the disk fails. `onStored` gets the entries of each answer.
    */
-  async fetch(wanted: Iterable<LogIndex>, peers: readonly string[], signal: AbortSignal): Promise<LogIndex[]> {
+  async fetch(
+    wanted: Iterable<LogIndex>,
+    peers: readonly string[],
+    signal: AbortSignal,
+    onStored?: OnStored,
+  ): Promise<LogIndex[]> {
     let left = [...wanted].sort((a, b) => a - b)
     for (const peer of peers) {
       if (left.length === 0 || signal.aborted) break
-      left = await this.#fetchFrom(peer, left, signal)
+      left = await this.#fetchFrom(peer, left, signal, onStored)
     }
     return left
   }
 
   /** Fetches and stores log entries from one peer. Resolves with the indexes that it lacks, or did not answer for. */
-  async #fetchFrom(peer: string, wanted: readonly LogIndex[], signal: AbortSignal): Promise<LogIndex[]> {
+  async #fetchFrom(
+    peer: string,
+    wanted: readonly LogIndex[],
+    signal: AbortSignal,
+    onStored?: OnStored,
+  ): Promise<LogIndex[]> {
     const queue = new Batches(wanted)
     const left: LogIndex[] = []
     let isUnresponsive = false
@@ -65,6 +77,7 @@ export class BodyFetcher {
       const entries = answer.entries.filter(({ index }) => requested.delete(index))
       left.push(...requested)
       if (entries.length > 0) await this.#options.retain(entries)
+      onStored?.(entries)
       // One batch may need hundreds of answers, each a round trip. So its rest is shared with the idle pulls.
       const isLarge = entries.some(({ data }) => data.length > SHARED_ENTRY_BYTES_MAX)
       const idle = isLarge ? 0 : Math.max(0, PULLS_MAX - pulls.size - queue.size)

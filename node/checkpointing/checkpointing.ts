@@ -13,6 +13,7 @@ import {
   type RaftDriver,
   type SnapshotMark,
 } from '../../raft/index.ts'
+import type { InstallProgress } from '../../wire/model/management/member.ts'
 import { CheckpointReader, IndexSet, type Machine, type RestoredState, type StreamSegment } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
@@ -72,6 +73,7 @@ export interface CheckpointingStatus {
   readonly made: number
   readonly installed: number
   readonly installing: LogIndex | undefined
+  readonly install: InstallProgress | undefined
   readonly installProblem: string | undefined
   readonly givingTo: readonly string[]
   readonly missingBodies: number
@@ -256,6 +258,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       made: this.#checkpointer.stats.made,
       installed: this.#installer.installed,
       installing: (this.#installer.inProgress ?? this.#installer.heapShortage)?.index,
+      install: this.#installer.progress,
       installProblem: this.#installer.heapShortage?.reason,
       givingTo: this.#source.peers,
       missingBodies: this.#repair.missing,

@@ -11,7 +11,8 @@
  * At most PULLS_MAX chunks are in flight. The Raft core decides whether an install is needed.
  */
 
-import type { InstallOffer, LogIndex, SnapshotMark } from '../../raft/index.ts'
+import type { Entry, InstallOffer, LogIndex, SnapshotMark } from '../../raft/index.ts'
+import type { InstallProgress } from '../../wire/model/management/member.ts'
 import { pause } from '../base/clock.ts'
 import { type BucketIdentity, CheckpointFormatError } from '../machine/index.ts'
 import type { CheckpointWriter } from '../storage/store/checkpoints.ts'
@@ -49,7 +50,7 @@ export interface InstallerOptions extends CheckpointingBasics {
   readonly bodies: BodyFetcher
   readonly checkpoints: Pick<CheckpointStore, 'begin'>
   readonly entries: Pick<EntryStore, 'missing' | 'retain'>
-  readonly segments: Pick<SegmentKeeper, 'stage' | 'fetch'>
+  readonly segments: Pick<SegmentKeeper, 'stage' | 'fetch' | 'sizeOf'>
   readonly checkpointer: Pick<Checkpointer, 'suspend' | 'adopt' | 'installed'>
   readonly driver: {
     status(): { readonly commitIndex: number }
@@ -89,6 +90,19 @@ interface Install {
   /** The index of the newest checkpoint that the same leader has offered since this install began. */
   newestIndex: number
   lost?: ReadonlySet<LogIndex>
+  progress?: () => InstallProgress
+}
+
+/** Counts the chunks or entries of one part of an install. Only their number is known beforehand, and not their sizes. */
+class PartCounter {
+  bytes = 0
+  arrived = 0
+  expected = 0
+
+  progress(part: InstallProgress['part']): InstallProgress {
+    const { bytes, arrived, expected } = this
+    return { part, bytes, totalBytes: arrived === 0 ? 0 : Math.round((bytes * expected) / arrived) }
+  }
 }
 
 export class Installer {
@@ -109,6 +123,10 @@ export class Installer {
 
   get inProgress(): SnapshotMark | undefined {
     return this.#current?.offer.mark
+  }
+
+  get progress(): InstallProgress | undefined {
+    return this.#current?.progress?.()
   }
 
   /**
@@ -209,9 +227,9 @@ export class Installer {
 
   /** Returns undefined if the install has failed, was aborted, or has become unnecessary. */
   async #fetch(install: Install, writer: CheckpointWriter): Promise<StagedState | undefined> {
-    const { offer, controller } = install
+    const { offer } = install
     const reader = this.#options.read()
-    if (!(await this.#fetchChunks(offer, reader, writer, controller.signal))) return undefined
+    if (!(await this.#fetchChunks(install, reader, writer))) return undefined
     const staged = this.#tryRead(offer, () => reader.finish())
     if (staged === undefined) return undefined
     await this.#options.segments.stage(staged.references.segments ?? [], offer.mark.index, staged.bucket)
@@ -229,7 +247,9 @@ export class Installer {
    * Returns false if the install was aborted, the leader no longer has the checkpoint, a chunk cannot be decoded, or
    * the heap has no room for the leader's state beside this node's.
    */
-  async #fetchChunks(offer: InstallOffer, reader: StateReader, writer: CheckpointWriter, signal: AbortSignal) {
+  async #fetchChunks(install: Install, reader: StateReader, writer: CheckpointWriter) {
+    const [{ offer }, { signal }, counter] = [install, install.controller, new PartCounter()]
+    install.progress = () => counter.progress('state')
     const { client, heap, logger } = this.#options
     const { from, mark } = offer
     const checkHeap = heap?.watchInstall()
@@ -256,6 +276,9 @@ export class Installer {
         this.#refuse(offer, HEAP_SHORTAGE_RETRY_MS)
         return false
       }
+      counter.bytes += answer.bytes.length
+      counter.arrived++
+      counter.expected = answer.chunks
       await writer.put(answer.bytes)
     }
     return true
@@ -288,6 +311,7 @@ export class Installer {
   async #fetchSegments(install: Install, { segments = [] }: References): Promise<boolean> {
     const { offer, controller } = install
     const { signal } = controller
+    if (segments.length > 0) install.progress = () => ({ part: 'streams', ...this.#options.segments.sizeOf(segments) })
     while (!(await this.#options.segments.fetch(segments, offer, signal))) {
       await pause(this.#options.clock, RETRY_MS, signal)
       if (signal.aborted || this.#isStale(offer) || install.newestIndex > offer.mark.index) return false
@@ -306,9 +330,16 @@ export class Installer {
     const { bodies, clock, entries, peers } = this.#options
     this.#staged = references
     let wanted = await entries.missing(references)
+    const counter = new PartCounter()
+    counter.expected = wanted.length
+    install.progress = () => counter.progress('messages')
+    const onStored = (stored: readonly Entry[]): void => {
+      counter.arrived += stored.length
+      for (const { data } of stored) counter.bytes += data.length
+    }
     for (;;) {
       const others = peers().filter((id) => id !== offer.from.id)
-      const left = await bodies.fetch(wanted, [offer.from.id, ...others], signal)
+      const left = await bodies.fetch(wanted, [offer.from.id, ...others], signal, onStored)
       if (signal.aborted || this.#isStale(offer)) return false
       if (left.length === 0) return true
       const lost = await this.#options.lost?.find(offer, left, references, signal)

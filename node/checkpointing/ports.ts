@@ -45,6 +45,8 @@ export interface SegmentKeeper {
    * and a retry might get them.
    */
   fetch(segments: readonly StreamSegment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
+  /** The bytes of these segments that an install needs, and how many of them this node has. */
+  sizeOf(segments: readonly StreamSegment[]): { readonly bytes: number; readonly totalBytes: number }
   /** Called when the state from the leader's checkpoint has replaced the machine's state. */
   restored(): void
   /** Called when a new checkpoint is durable, so that segment files which are no longer needed can be deleted. */

@@ -282,7 +282,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const { disk } = space
     const raft = replica.driver.status()
     const clusterId = replica.membership?.clusterId
-    const { installing, missingBodies } = checkpointing.status
+    const { install, installing, missingBodies } = checkpointing.status
     const issuers = issuersOf(config)
     return {
       node: boot.node,
@@ -303,6 +303,8 @@ export class StatusReporter implements AdminSource, StatusReport {
       doubt: raft.doubt,
       ...(raft.transferee === undefined ? {} : { transferee: raft.transferee }),
       ...(installing === undefined ? {} : { installing }),
+      ...(install && { install }),
+      ...(raft.role === 'leader' && { spareVoters: this.#spareVoters() }),
       missingBodies,
       diskFull: disk.isFull,
       ...(disk.freeBytes === undefined ? {} : { diskFreeBytes: disk.freeBytes }),

@@ -312,8 +312,17 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     this.#staged = { index, segments, offloaded, bucket }
     this.#stagedObjects = new Map(copies.map((each) => [each.name, each]))
     if (all.length > 0) this.#startUpkeep()
-    const pages = segments.reduce((sum, each) => sum + Math.max(0, each.pages - this.pages.writtenOf(each.name)), 0)
-    if (!(await this.#options.hasSpace(pages * PAGE_BYTES + INSTALL_LOG_BYTES))) await this.#reclaim()
+    const { bytes, totalBytes } = this.sizeOf(all)
+    if (!(await this.#options.hasSpace(totalBytes - bytes + INSTALL_LOG_BYTES))) await this.#reclaim()
+  }
+
+  sizeOf(segments: readonly StreamSegment[]): { readonly bytes: number; readonly totalBytes: number } {
+    const size = { bytes: 0, totalBytes: 0 }
+    for (const { name, pages } of withoutObjects(segments)) {
+      size.bytes += PAGE_BYTES * Math.min(pages, this.pages.writtenOf(name))
+      size.totalBytes += PAGE_BYTES * pages
+    }
+    return size
   }
 
   async fetch(segments: readonly StreamSegment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {

@@ -115,6 +115,19 @@ describe('an install', () => {
     expect(receiver.suspended).toBe(0)
   })
 
+  it('reports the bytes of the state, and then those of the messages', async () => {
+    const indexes = Array.from({ length: 12 }, (_, i) => i + 1)
+    await leader.hold(200, [indexes.join(' ').padEnd(40), ' '.repeat(40)], indexes)
+    for (const index of indexes) leader.entries.retained.set(index, entryAt(index, 200_000))
+    const seen: unknown[] = []
+    wire.loses = () => seen.push(receiver.installer.progress) < 0
+    receiver.installer.offer(offerOf('leader', 200))
+    while (receiver.installer.inProgress !== undefined) await rest()
+    expect(seen).toContainEqual({ part: 'state', bytes: 40, totalBytes: 80 })
+    expect(seen).toContainEqual({ part: 'messages', bytes: expect.any(Number), totalBytes: 2_400_000 })
+    expect(receiver.installer.progress).toBeUndefined()
+  })
+
   it('has only a few queries in progress at a time', async () => {
     await leader.hold(
       200,

@@ -21,8 +21,9 @@ import type { Clock, Entry, SnapshotMark } from '../../raft/index.ts'
 /** For states without streams. test/streams has the tests with segments. */
 export const noSegments: Pick<
   SegmentKeeper,
-  'answer' | 'stage' | 'fetch' | 'hold' | 'holdsBackCheckpoints' | 'incomplete'
+  'answer' | 'stage' | 'fetch' | 'sizeOf' | 'hold' | 'holdsBackCheckpoints' | 'incomplete'
 > = {
+  sizeOf: () => ({ bytes: 0, totalBytes: 0 }),
   holdsBackCheckpoints: false,
   incomplete: 0,
   answer: () => Promise.reject(new Error('no peer has a reason to ask for pages')),

@@ -59,9 +59,9 @@ it('A jump to a time uses the time zone of the browser', async () => {
   await sees(page, "'noon' is not a time.")
   await page.getByLabel('Time').fill(new Date(second + 9 * 3_600_000).toISOString().replace(/(:00)?\.000Z/, ''))
   await click(page, 'Jump to time')
-  await shows(page, numbers(24, 5))
-  await go(page, 'Older')
-  await shows(page, numbers(4, 0))
+  await shows(page, numbers(5, 0))
+  await go(page, '← Newer')
+  await shows(page, numbers(25, 6))
 })
 
 it('The live tail follows all partitions, pauses, skips a burst, and filters', async () => {

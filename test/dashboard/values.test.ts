@@ -178,10 +178,11 @@ it("A jump to a time uses Kafka's timestamps, in each partition", async () => {
   await sees(page, 'Kafka: 2020-01-01 01:41:00.000')
   const time = page.getByText('Kafka: 2020-01-01 01:41:00.000')
   expect(await time.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth)).toBe(0)
-  expect(await page.locator('summary code').allInnerTexts()).toEqual(['0 at 5', '0 at 102', '0 at 101'])
+  expect(await page.locator('summary code').allInnerTexts()).toContain('0 at 100')
+  expect(await page.locator('tr[aria-current]:first-child summary code').innerText()).toBe('0 at 101')
   await visit(page, 'streams/backfill?partition=1&time=2020-01-01T00:02:00Z')
   await sees(page, '1 at 2')
-  expect(await page.locator('summary code').allInnerTexts()).toEqual(['1 at 2'])
+  expect(await page.locator('summary code').allInnerTexts()).toEqual(['1 at 2', '1 at 1'])
 })
 
 it("Kafka's tombstones differ from the text null, also in the SDK and the CLI", async () => {

@@ -356,6 +356,18 @@ it('warns of single braces, and names a quota that is no number', async () => {
   await expect(root.admin.setUser('page', { quotas })).rejects.toThrow("not the string '20'")
 })
 
+it('warns of a comma, and of a claim in a user without a trust rule', async () => {
+  const { mesh, root } = await start()
+  const user = (...args: string[]) => runCli(['user', ...args, '-s', mesh.url('n1'), '--token', 'master'])
+  const [comma, claim] = ["'a,b' is one pattern", "patterns with {{sub}} grant nothing, since 'app' has no trust rule"]
+  expect((await user('add', 'app', '--new-token', 'main', '--read', 'inbox.{{sub}}')).stderr).toContain(claim)
+  expect((await user('allow', 'app', '--write', 'inbox.{{sub}}')).stderr).toContain(claim)
+  expect((await user('allow', 'app', '--write', 'a,b')).stderr).toContain(comma)
+  expect((await user('allow', 'app', '--write', 'inbox.{{user}}')).stderr).toBe('')
+  const { warnings } = await root.admin.diffDefinitions(await root.admin.exportDefinitions())
+  expect(warnings).toEqual([expect.stringContaining(comma), expect.stringContaining(claim)])
+})
+
 it.each([undefined, null, {}])('refuses to watch the job %j', async (id) => {
   const { ann } = await start()
   const refusal = { code: 'Validation', message: expect.stringContaining('watch takes the id of a message') }

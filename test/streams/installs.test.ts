@@ -52,6 +52,8 @@ it('An install is not complete before its pages are synced', async () => {
   await cluster.until(() => isInstalling(node))
   await cluster.pass(3_000)
   expect([installsOf(node), node.core!.checkpointing.checkpointer.durable.mark]).toEqual([0, undefined])
+  const totalBytes = cluster.segments.reduce((sum, { pages }) => sum + 4_096 * pages, 0)
+  expect(node.core!.report.status().install).toEqual({ part: 'streams', bytes: 0, totalBytes })
   release()
   await cluster.restart()
 })

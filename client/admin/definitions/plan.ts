@@ -8,9 +8,9 @@ import { defaultOf, LIMIT_NAMES, type LimitName } from '../../../wire/model/clus
 import { withoutStrategy } from '../../../wire/model/dead-letter-strategy.ts'
 import { VALUE_STORE } from '../../../wire/model/names.ts'
 import { covers, overlaps } from '../../../wire/model/permissions/patterns.ts'
-import { placeholderWarnings } from '../../../wire/model/permissions/placeholders.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { plainPermissions } from '../../../wire/model/permissions/types.ts'
+import { claimWarnings, patternWarnings } from '../../../wire/model/permissions/warnings.ts'
 import { amqpDefaultsOf, type DefaultName, Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { ClusterDefinitions, DefinitionChange, DefinitionKind, Definitions, FieldChange } from './definitions.ts'
 import { type Fields, isSame, keyOf, type Row, rowsOf } from './rows.ts'
@@ -135,11 +135,15 @@ class Planner {
     ])
     // Pruning never deletes a message, and so must not put a limit into effect that nobody has seen in the plan.
     const uncovered = uncoveredLimits(this.#before, this.#after)
+    const ofUsers = (this.#wanted.users ?? []).flatMap((user) => [
+      ...patternWarnings(user),
+      ...claimWarnings(user.user, user, Boolean(user.trust?.length)),
+    ])
     const isRefused = this.#prune.length > 0 && uncovered.length > 0
     return {
       changes: this.#changes,
       problems: [...this.#problems, ...(isRefused ? [...uncovered, adviceFor(uncovered)] : [])],
-      warnings: [...this.#warnings, ...uncovered, ...(this.#wanted.users ?? []).flatMap(placeholderWarnings)],
+      warnings: [...this.#warnings, ...uncovered, ...ofUsers],
       definitions: Object.fromEntries(sections),
       removed: this.#removed,
     }

@@ -10,6 +10,7 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueRow } from '../../../client/index.ts'
 import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { quorumText } from '../../../wire/model/management/member-text.ts'
 import { failingScriptText } from '../../../wire/model/management/problems.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import type { NodeStatus } from '../../admin/index.ts'
@@ -225,7 +226,7 @@ export function quorumOf(view: ClusterView, wantedSpare?: number): CheckResult {
     const loss = dataLossOf(view)
     return { state: 2, text: `${text}, and no leader can be relied on${loss ? `; ${loss}` : ''}`, perfData }
   }
-  return { state: spare < wanted ? 1 : 0, text: `${text}, ${spare} more may fail`, perfData }
+  return { state: spare < wanted ? 1 : 0, text: quorumText(voters.length, spare), perfData }
 }
 
 /**

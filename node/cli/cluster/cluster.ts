@@ -3,8 +3,10 @@
  * status if it is reachable. A dead member is a row, not an error. A cluster without a leader is shown too, but then
  * the command fails.
  */
+
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
+import { installText } from '../../../wire/model/management/member-text.ts'
 import type { MemberStatus, NodeStatus } from '../../admin/index.ts'
 import { type ClusterView, dataLossOf, type MemberView, viewCluster } from '../connect/cluster-view.ts'
 import {
@@ -136,6 +138,8 @@ async function printStatus(view: ClusterView): Promise<void> {
     return [...cells, ...logOf(member), member.url ?? '-']
   })
   await printTable(headers, rows)
+  for (const { id, status } of members)
+    if (status?.install !== undefined) await printLine(`\n${id} ${installText(status.install, approximateSize)}`)
   if (seen.lastBackupMs !== undefined) await printLine(`\nlast backup: ${new Date(seen.lastBackupMs).toISOString()}`)
   const upgrade = upgradeOf(seen)
   if (upgrade !== undefined) await printLine(`\n${upgrade}`)

@@ -11,6 +11,7 @@ import { sortOption } from '../io/sort-option.ts'
 interface ConnectionsOptions extends SessionOptions {
   readonly sort: ConnectionOrder
   readonly search?: string
+  readonly throttled?: boolean
   readonly json?: boolean
 }
 
@@ -24,6 +25,7 @@ export function addConnectionsCommand(program: Command): void {
     .description('list the connected clients of all nodes, or close a connection')
     .addOption(sortOption(orders, 'client'))
     .option('--search <text>', 'only clients whose name, user, node, protocol or address contains this text')
+    .option('--throttled', 'only clients that a quota on rates slows down')
     .option('--json', 'print a JSON array')
     .addHelpText(
       'after',
@@ -88,8 +90,8 @@ async function listConnections(options: ConnectionsOptions): Promise<void> {
   await printTable(hasIdentities ? [...header, 'IDENTITY'] : header, rows, ['CLIENT', 'ADDRESS'])
 }
 
-async function fetchAll(client: Client, { sort, search }: ConnectionsOptions): Promise<Connection[]> {
-  const query = { sort, descending: sort === 'consumers' || sort === 'unsettled', ...(search && { search }) }
+async function fetchAll(client: Client, { sort, search, throttled }: ConnectionsOptions): Promise<Connection[]> {
+  const query = { sort, descending: sort === 'consumers' || sort === 'unsettled', search, throttled }
   // Deduplicate by session, because a connection can move to the next page between two queries and appear twice.
   const bySession = new Map<number, Connection>()
   for (let offset = 0; ; offset += PAGE) {

@@ -7,7 +7,6 @@ import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../..
 import { MeshError } from '../../../wire/errors.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import { sharedSourceOf } from '../../../wire/model/permissions/decisions.ts'
-import { placeholderWarnings } from '../../../wire/model/permissions/placeholders.ts'
 import {
   type PatternRight,
   type PlainRight,
@@ -15,6 +14,7 @@ import {
   plainPermissions,
 } from '../../../wire/model/permissions/types.ts'
 import { permissionProblem } from '../../../wire/model/permissions/validation.ts'
+import { claimWarnings, patternWarnings } from '../../../wire/model/permissions/warnings.ts'
 import {
   ALL_QUOTAS,
   allQuotaNouns,
@@ -309,7 +309,8 @@ async function setUser(
   // Warnings are muted, because creating the first user or changing the caller's own credentials ends this connection.
   muteWarnings(client)
   await admin.setUser(name, { ...changes, ...(key && { accessKeys: { ...changes.accessKeys, [key.id]: true } }) })
-  for (const warning of [...warnings, ...placeholderWarnings(changes)]) printNote(`warning: ${warning}`)
+  const ofPermissions = [...patternWarnings(changes), ...claimWarnings(name, changes, options.trust !== undefined)]
+  for (const warning of [...warnings, ...ofPermissions]) printNote(`warning: ${warning}`)
   return key
 }
 
@@ -333,7 +334,8 @@ async function changePermissions(
     const { changes, notes } = isGrant ? allow(user, requested) : deny(user, requested)
     await client.admin.setUser(name, changes)
     for (const note of notes) printNote(note)
-    for (const warning of placeholderWarnings({ rights: requested })) printNote(`warning: ${warning}`)
+    const ofClaims = isGrant ? claimWarnings(name, { rights: requested }, user.trust !== undefined) : []
+    for (const warning of [...patternWarnings({ rights: requested }), ...ofClaims]) printNote(`warning: ${warning}`)
   })
 }
 

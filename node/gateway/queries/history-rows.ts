@@ -7,21 +7,22 @@ export const HISTORY_MS = 15 * 60_000
 
 export type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
 
-export type Depths = Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed' | 'blocked'>
+export type Depths = Pick<HistoryRow, 'ready' | 'deadLetters' | 'unsettled' | 'delayed' | 'blocked'>
 
 export function noDepths(): Record<keyof Depths, number> {
-  return { ready: 0, unsettled: 0, delayed: 0, blocked: 0 }
+  return { ready: 0, deadLetters: 0, unsettled: 0, delayed: 0, blocked: 0 }
 }
 
 export function addDepths(sum: Record<keyof Depths, number>, queue: Required<Depths>): void {
   sum.ready += queue.ready
+  sum.deadLetters += queue.deadLetters
   sum.unsettled += queue.unsettled
   sum.delayed += queue.delayed
   sum.blocked += queue.blocked
 }
 
-export function depthsOf({ ready, unsettled, delayed, blocked }: Required<Depths>): Depths {
-  return blocked === 0 ? { ready, unsettled, delayed } : { ready, unsettled, delayed, blocked }
+export function depthsOf({ ready, deadLetters, unsettled, delayed, blocked }: Required<Depths>): Depths {
+  return { ready, unsettled, delayed, ...(blocked > 0 && { blocked }), ...(deadLetters > 0 && { deadLetters }) }
 }
 
 export function keepRow(rows: HistoryRow[], row: HistoryRow): void {

@@ -1,6 +1,7 @@
 /** The types of the cluster status that `admin.cluster` returns. */
 
 import type { Permissions } from '../permissions/types.ts'
+import type { InstallProgress } from './member.ts'
 import type { MemoryStatus } from './memory.ts'
 import type { FailingScript } from './problems.ts'
 
@@ -73,6 +74,10 @@ export interface ClusterStatus {
   readonly transferee?: string
   /** The index of the checkpoint that the node is fetching from the leader. */
   readonly installing?: number
+  /** How far the node has got with that checkpoint. */
+  readonly install?: InstallProgress
+  /** How many more voters may fail. Only the leader reports this. */
+  readonly spareVoters?: number
   /** The number of log entries whose message bodies the node has yet to restore from a peer. */
   readonly missingBodies?: number
   /** True if the free space on the node's disk is below its reserve. */

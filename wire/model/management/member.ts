@@ -1,5 +1,15 @@
 /** Facts that each member of the cluster knows only about itself, and the queries with which other members get them. */
 
+/** How far a node has got with the install of the leader's checkpoint. */
+export interface InstallProgress {
+  /** What the node is fetching. It gets the state first, then the messages in the log, then the segments of streams. */
+  readonly part: 'state' | 'messages' | 'streams'
+  /** The bytes of this part that have arrived. */
+  readonly bytes: number
+  /** The size of this part. That of the state and of the messages is estimated from what has arrived, and 0 before. */
+  readonly totalBytes: number
+}
+
 /** A member's resource usage, as `admin.nodes` lists it. One that does not answer has only `node` and `problem`. */
 export interface NodeResources {
   /** The member's id. */
@@ -18,6 +28,10 @@ export interface NodeResources {
   readonly sessions?: number
   /** How many of the leader's log entries the member lacks. Absent if the leader does not answer. */
   readonly lagEntries?: number
+  /** Present while the member installs the leader's checkpoint. */
+  readonly install?: InstallProgress
+  /** How many more voters may fail. Only the leader reports this. */
+  readonly spareVoters?: number
   /** Alerts about the member, for people to read. */
   readonly alarms?: readonly string[]
   /** The member's process and its limits. Absent if the member has not answered. */

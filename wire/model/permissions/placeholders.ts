@@ -8,8 +8,6 @@ import { encodeWord, placeholdersOf, USER_PLACEHOLDER } from './principal.ts'
 import type { DeniedPatterns, Permissions, UserRights } from './types.ts'
 
 const PLACEHOLDER = /\{\{\{\{|\{\{([^{}]*)\}\}/g
-/** Only a whole word, since the hash tags of Redis's keys are usually a part of one. */
-const SINGLE_BRACES = /(?:^|\.)\$?\{([^{}.]+)\}(?:\.|$)/
 const CLAIM_NAME = /^[^=*#\s]{1,128}$/
 /** Marks the place of a placeholder. No valid pattern has this character. */
 const MARK = '\0'
@@ -22,12 +20,12 @@ function namesIn(pattern: string): string[] {
   return [...pattern.matchAll(PLACEHOLDER)].flatMap(([, name]) => name ?? [])
 }
 
-interface PatternLists {
+export interface PatternLists {
   readonly rights?: UserRights | undefined
   readonly denied?: DeniedPatterns | undefined
 }
 
-function patternsOf({ rights, denied }: PatternLists): string[] {
+export function patternsOf({ rights, denied }: PatternLists): string[] {
   const lists = [...Object.values(rights ?? {}), ...Object.values(denied ?? {})]
   return lists.flatMap((list) => (Array.isArray(list) ? list : []))
 }
@@ -69,15 +67,6 @@ export function escapeBraces(literal: string): string {
 /** Escapes do not count toward a pattern's length, since the upgrade adds them to patterns of any length. */
 export function unescapeBraces(pattern: string): string {
   return pattern.replaceAll('{{{{', '{{')
-}
-
-/** Returns a warning for each pattern with a word such as `{sub}`, which was probably meant as a placeholder. */
-export function placeholderWarnings(lists: PatternLists): string[] {
-  return [...new Set(patternsOf(lists))].flatMap((pattern) => {
-    const name = SINGLE_BRACES.exec(splitKind(pattern)[1])?.[1]
-    if (name === undefined) return []
-    return `the pattern '${pattern}' matches its braces literally: a placeholder has the form {{${name}}}`
-  })
 }
 
 /** Returns the pattern that matches the names of all values. */

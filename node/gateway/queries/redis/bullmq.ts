@@ -1,4 +1,5 @@
 /** Finds BullMQ's queues among the Redis keys, for the query `bullmqQueues`, the problems and the metrics. */
+
 import type { QueryRequest } from '../../../../wire/frames/queries.ts'
 import {
   backlogOf,
@@ -10,6 +11,7 @@ import {
   unattendedMsOf,
 } from '../../../../wire/frameworks/bullmq.ts'
 import type { BullmqQueue, BullmqQueuePage } from '../../../../wire/model/management/bullmq.ts'
+import { searching } from '../../../../wire/model/management/search.ts'
 import type { Machine } from '../../../machine/index.ts'
 import { bytesOfName, databaseOf, validNameOf, withoutDatabase } from '../../../redis-keyspace/base/names.ts'
 import { TopK } from '../top-k.ts'
@@ -49,8 +51,9 @@ export class BullmqQueues {
     mayRead: (name: string) => boolean,
   ): Generator<undefined, BullmqQueuePage> {
     const top = new TopK<string>(offset, max, (a, b) => metaKeys.queueOf(a) < metaKeys.queueOf(b))
+    const fits = searching(search)
     for (const meta of yield* this.#machine.redis.keys.select(metaKeys)) {
-      if (metaKeys.queueOf(meta).includes(search) && sees(meta)) top.offer(meta)
+      if (fits(metaKeys.queueOf(meta)) && sees(meta)) top.offer(meta)
       yield
     }
     const queues: BullmqQueue[] = []
