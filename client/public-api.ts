@@ -48,7 +48,7 @@ export type {
   GroupSummary,
 } from '../wire/model/management/groups.ts'
 export type { RedisKeyTotals, RedisScriptCost, RedisUsage } from '../wire/model/management/keyspace.ts'
-export type { NodeResources } from '../wire/model/management/member.ts'
+export type { InstallProgress, NodeResources } from '../wire/model/management/member.ts'
 export type { MemoryLevel, MemoryShare, MemoryStatus } from '../wire/model/management/memory.ts'
 export type { VirtualHostMetadata } from '../wire/model/management/metadata.ts'
 export type {

@@ -179,11 +179,15 @@ export class MemberQueries implements Members {
     const { clock, gateway, replica, status } = this.#options
     switch (query.kind) {
       case 'resources': {
-        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms, role, members } = status()
+        const { node, version, diskFreeBytes, diskFull, memoryBytes, sessions, alarms, role, members, ...rest } =
+          status()
+        const { install, spareVoters } = rest
         const lags = members.flatMap(({ id, progress }) => (progress ? [[id, progress.lagEntries] as const] : []))
         const process = this.#options.describeProcess?.()
         const measured = {
           ...(process && { process }),
+          ...(install && { install }),
+          ...(spareVoters !== undefined && { spareVoters }),
           ...(diskFreeBytes !== undefined && { diskFreeBytes }),
           ...(memoryBytes !== undefined && { memoryBytes }),
           ...(role === 'leader' && { lags: [[node, 0] as const, ...lags] }),

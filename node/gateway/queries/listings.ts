@@ -15,6 +15,7 @@ import type {
 } from '../../../wire/frames/queries.ts'
 import type { BullmqQueue } from '../../../wire/model/management/bullmq.ts'
 import type { NodeResources } from '../../../wire/model/management/member.ts'
+import { searching } from '../../../wire/model/management/search.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { inSlices, runInTimeSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueView, SessionInfo } from '../../machine/index.ts'
@@ -28,6 +29,10 @@ import { TopK } from './top-k.ts'
 
 const ROWS_MAX = 500
 const ROWS_BY_DEFAULT = 50
+/** The most connections about which one query asks a member. */
+const DESCRIBED_MAX = 2_000
+/** The name of a Redis client's session. The client may change the rest of its name, which only its node knows. */
+const REDIS_SESSION = /^redis( |$)/
 
 export interface ListingsOptions extends RateHistoryOptions {
   readonly bodies: BodyReader
@@ -63,7 +68,7 @@ interface Sortable<T> {
   readonly key: number
 }
 
-const connectionKeys: Keys<SessionInfo> = {
+const connectionKeys: Keys<ConnectionRow> = {
   client: () => 0,
   node: () => 0,
   consumers: ({ consumers }) => consumers,
@@ -150,15 +155,15 @@ export class Listings {
     const { machine } = replica
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
     const fits = searching(query.search)
-    const { offset = 0 } = query
+    const { offset = 0, prefix = '' } = query
     const byName = (a: QueueView, b: QueueView) => a.name < b.name
     const [selection, groups] = [topKOf(query, byName), topKOf(query, byName)]
     const only = query.name ? machine.queues.get(query.name) : undefined
     const all = query.name ? (only === undefined ? [] : [only]) : machine.queues.all()
-    const messages = noDepths()
+    const depths = noDepths()
     await inSlices(clock, all, (queue) => {
-      if (!fits(queue.name) || !isVisible(queue.name)) return
-      addDepths(messages, queue)
+      if (!queue.name.startsWith(prefix) || !fits(queue.name) || !isVisible(queue.name)) return
+      addDepths(depths, queue)
       // Queues are sorted by age using log indexes, which a stream group's unread messages lack. So groups with unread
       // messages are sorted separately, by timestamp.
       const oldestMs = query.sort === 'age' ? queue.oldestInStreamMs : undefined
@@ -173,7 +178,9 @@ export class Listings {
     const merged = await this.#mergeByAge(queueRows!, groupRows!, query.descending)
     const chosen = merged.slice(offset - skipped).slice(0, pageSizeOf(query))
     const total = selection.total + groups.total
-    return { total, queues: await this.#queueRows(machine, chosen), ...(total > 0 && { messages }) }
+    const { deadLetters, ...messages } = depths
+    const sums = { ...(total > 0 && { messages }), ...(deadLetters > 0 && { deadLetters }) }
+    return { total, queues: await this.#queueRows(machine, chosen), ...sums }
   }
 
   /** Both lists must already be sorted by the age of their oldest messages. */
@@ -245,21 +252,34 @@ export class Listings {
     const sort = query.sort ?? 'client'
     const keyOf = keyFor(connectionKeys, sort)
     const fits = searching(query.search)
-    const nameOf = ({ name, attachment }: SessionInfo) => (sort === 'node' ? (attachment?.node ?? '') : name)
-    const selection = topKOf<SessionInfo>(query, (a, b) => {
+    const nameOf = ({ client, node }: ConnectionRow) => (sort === 'node' ? node : client)
+    const selection = topKOf<ConnectionRow>(query, (a, b) => {
       const [first, second] = [nameOf(a), nameOf(b)]
       return first === second ? a.session < b.session : first < second
     })
     const found = await members.search(query.search ?? '')
-    await inSlices(clock, attachedSessions(replica.machine), (session) => {
-      if (found.has(session.session) || fits(session.name) || fits(session.user) || fits(session.attachment!.node))
-        selection.offer({ row: session, key: keyOf(session) })
+    const offer = (row: ConnectionRow): void => selection.offer({ row, key: keyOf(row) })
+    /** The connections whose place in the list depends on what their nodes know. */
+    const toDescribe: ConnectionRow[] = []
+    await inSlices(clock, attachedSessions(replica.machine), (info) => {
+      const { session, name: client, user, attachment, consumers, listeners, unsettled } = info
+      const { node } = attachment!
+      if (!found.has(session) && !fits(client) && !fits(user) && !fits(node)) return
+      const row = { session, client, user: userNameOf(user), node, consumers, listeners, unsettled }
+      if (query.throttled || (sort === 'client' && REDIS_SESSION.test(client))) toDescribe.push(row)
+      else offer(row)
     })
-    const connections = selection.take().map(({ row }) => {
-      const { session, name: client, user, attachment, consumers, listeners, unsettled } = row
-      return { session, client, user: userNameOf(user), node: attachment!.node, consumers, listeners, unsettled }
-    })
-    return { total: selection.total, connections: await members.describe(connections) }
+    for (let first = 0; first < toDescribe.length; first += DESCRIBED_MAX) {
+      const rows = await members.describe(toDescribe.slice(first, first + DESCRIBED_MAX))
+      await inSlices(clock, rows, (row) => (row.isThrottled || !query.throttled) && offer(row))
+    }
+    const [rows, described] = [
+      selection.take().map(({ row }) => row),
+      new Set(toDescribe.map(({ session }) => session)),
+    ]
+    const others = await members.describe(rows.filter(({ session }) => !described.has(session)))
+    const bySession = new Map(others.map((row) => [row.session, row]))
+    return { total: selection.total, connections: rows.map((row) => bySession.get(row.session) ?? row) }
   }
 }
 
@@ -272,11 +292,7 @@ export function keyFor<T>(keys: Keys<T>, sort: string): (row: T) => number {
   throw new MeshError('Validation', `sort must be one of ${Object.keys(keys).join(', ')}`)
 }
 
-export function searching(search = ''): (name: string) => boolean {
-  if (search === '') return () => true
-  const wanted = search.toLowerCase()
-  return (name) => name.toLowerCase().includes(wanted)
-}
+export { searching }
 
 export function pageSizeOf({ max = ROWS_BY_DEFAULT }: SortedPaging): number {
   return Math.min(max, ROWS_MAX)
