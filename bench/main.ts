@@ -12,6 +12,7 @@ const programs: Record<(typeof programNames)[number], () => Promise<unknown>> = 
   customers: () => import('./customers/main.ts'),
   embedding: () => import('./embedding/main.ts'),
   floor: () => import('./floor/main.ts'),
+  journal: () => import('./journal/main.ts'),
   migrate: () => import('./migrate/main.ts'),
   'node-memory': () => import('./node-memory/main.ts'),
 }

@@ -226,6 +226,7 @@ export const programNames = [
   'customers',
   'embedding',
   'floor',
+  'journal',
   'migrate',
   'node-memory',
 ] as const

@@ -23,6 +23,8 @@ interface Descriptor {
   readonly isSynced: boolean
   /** Whether the file is a segment of a stream, whose writes may wait for disk space. */
   readonly mayWait: boolean
+  /** Whether the file is a block of the node's journal, whose failed write does not stop the node. */
+  readonly isExpendable: boolean
   /** The path relative to the data directory, if this is a directory. */
   readonly directory: string | undefined
 }
@@ -93,7 +95,9 @@ export class Descriptors {
       if (stat.isDirectory() || (bits & O_RDWR) !== 0) {
         const directory = stat.isDirectory() ? inner : undefined
         const mayWait = inner.startsWith(`streams${sep}`)
-        this.#open.set(descriptor, { inode: stat.ino, isSynced: (bits & O_DSYNC) !== 0, mayWait, directory })
+        const isExpendable = inner.startsWith(`journal${sep}`)
+        const isSynced = (bits & O_DSYNC) !== 0
+        this.#open.set(descriptor, { inode: stat.ino, isSynced, mayWait, isExpendable, directory })
       }
       if (id !== undefined) this.made(id)
       done(null, descriptor)
@@ -108,11 +112,12 @@ export class Descriptors {
   write(descriptor: number, buffers: readonly Uint8Array[], position: unknown, done: Done): void {
     if (typeof position !== 'number') throw new Error('the file shim only supports writes with a position')
     const { journal, faults } = this.#parts
-    const { inode, isSynced, mayWait } = this.#open.get(descriptor)!
+    const { inode, isSynced, mayWait, isExpendable } = this.#open.get(descriptor)!
     const { size } = real.fstatSync(descriptor)
     const bytes = buffers.reduce((sum, buffer) => sum + buffer.length, 0)
     const end = position + bytes
-    const failure = faults.beforeWrite(Math.max(0, end - size), mayWait)
+    const growth = Math.max(0, end - size)
+    const failure = isExpendable ? faults.beforeGrowth(growth, true) : faults.beforeWrite(growth, mayWait)
     if (failure !== undefined) {
       setImmediate(done, failure)
       return

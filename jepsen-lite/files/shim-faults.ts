@@ -62,6 +62,11 @@ export class ShimFaults {
       failing.counters.failedWrites++
       return failure('EIO', 'write')
     }
+    return this.beforeGrowth(growth, mayWait)
+  }
+
+  /** Like `beforeWrite`, but only a full disk makes it fail. A write that is set to fail is meant to stop the node. */
+  beforeGrowth(growth: number, mayWait: boolean): NodeJS.ErrnoException | undefined {
     const full = this.#active.filter(({ freeBytes }) => growth > freeBytes)
     for (const { counters } of full) counters[mayWait ? 'spaceDenied' : 'writesWithoutRoom']++
     if (full.length > 0) return failure('ENOSPC', 'write')

@@ -179,6 +179,8 @@ export interface StorageMetrics {
    * leader, and `uncleanable` counts the partitions that it cannot clean.
    */
   readonly cleaner: Readonly<Record<'passes' | 'uncleanable', number>>
+  /** Undefined if the journal is disabled. `ageMs` is how far back it reaches. */
+  readonly journal?: Readonly<Record<'bytes' | 'ageMs' | 'lostBlocksTotal' | 'skippedIdsTotal', number>> | undefined
   /** The free bytes on this node's disk. Undefined until they are measured. */
   readonly diskFreeBytes: number | undefined
   readonly diskFull: boolean

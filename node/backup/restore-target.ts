@@ -71,10 +71,10 @@ function namesIn(directory: string): Promise<string[] | undefined> {
 
 /**
  * Hidden files and `lost+found` are ignored, since file systems and tools leave them in an empty volume. So are
- * `lost-…` folders, which hold quarantined data.
+ * `lost-…` folders, which hold quarantined data, and the journal, whose files the restored node deletes.
  */
 function checkEmpty(dataDir: string, names: readonly string[]): void {
-  const others = names.filter((name) => name !== RESTORING && !/^(\.|lost\+found$|lost-)/.test(name)).sort()
+  const others = names.filter((name) => name !== RESTORING && !/^(\.|lost\+found$|lost-|journal$)/.test(name)).sort()
   if (others.length === 0) return
   const shown = `${others.slice(0, NAMES_SHOWN_MAX).join(', ')}${others.length > NAMES_SHOWN_MAX ? ', …' : ''}`
   const advice = `move them away, for example into ${join(dataDir, 'lost-old')}`

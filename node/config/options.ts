@@ -183,7 +183,10 @@ export interface BaseNodeOptions {
    * least 64 KiB. Default: 512 MiB.
    */
   readonly journalBytesMax?: number | undefined
-  /** How long the journal keeps an event, and with it the text of an error. From 1 second to 366 days. Default: 7 days. */
+  /**
+   * How long the journal keeps an event, and with it the text of an error. From 1 second to 366 days.
+   * Default: 604,800,000, which is 7 days.
+   */
   readonly journalMs?: number | undefined
   /**
    * The budget for the node's JavaScript heap. When 40% of it is in use, the node raises the cluster's memory alarm, and

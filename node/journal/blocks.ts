@@ -4,7 +4,16 @@
  */
 import type { Logger } from '../logging/logger.ts'
 import type { JournalFiles } from '../storage/journal-files.ts'
-import { type BlockFile, decodeEvents, decodeIds, type Events, encodeBlock, readName, type Span } from './format.ts'
+import {
+  type BlockFile,
+  decodeEvents,
+  decodeIds,
+  type Events,
+  encodeBlock,
+  isBlockName,
+  readName,
+  type Span,
+} from './format.ts'
 import type { OpenBlock } from './open-block.ts'
 
 /** The most memory for the blocks that wait for the disk. */
@@ -61,7 +70,7 @@ export class Blocks {
    */
   load(index: number): Promise<void> {
     return this.#run(async () => {
-      const names = await this.#files.list()
+      const names = (await this.#files.list()).filter(isBlockName)
       const files = names.flatMap((name) => readName(name, this.#owner) ?? []).filter(({ span }) => span.to <= index)
       const kept: Stored[] = []
       // A crash may bring back a deleted file whose entries were recorded again.

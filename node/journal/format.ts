@@ -174,9 +174,14 @@ function checksumOf(name: string, parts: readonly Uint8Array[]): number {
 /** A part above this size is no part of a block, and is not read. */
 const PART_BYTES_MAX = 2 ** 28
 
+/** Whether the name is that of a block, of any format and owner. Other files are not the journal's, and are left alone. */
+export function isBlockName(name: string): boolean {
+  return /^[\da-z]+(_-?[\da-z]+){9,}$/.test(name)
+}
+
 /** Undefined unless the name is that of a block of this format and owner. */
 export function readName(name: string, owner: number): BlockFile | undefined {
-  const fields = name.split('_').map((field) => (/^-?[\da-z]+$/.test(field) ? Number.parseInt(field, 36) : Number.NaN))
+  const fields = name.split('_').map((field) => Number.parseInt(field, 36))
   if (fields.length !== 12 || !fields.every(Number.isSafeInteger) || fields[0] !== VERSION || fields[1] !== owner)
     return undefined
   const [after = 0, to = 0, afterMs = 0, fromMs = 0, toMs = 0, oldest = 0, ...rest] = fields.slice(2)

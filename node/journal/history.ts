@@ -6,7 +6,7 @@ import type { Match } from './search.ts'
 import type { Sight } from './sight.ts'
 import { type LogPosition, Stay } from './stay.ts'
 
-/** What an answer may hold beyond the first few of each message and copy. It keeps an answer below a few megabytes. */
+/** What an answer may hold beyond the first few of each message and copy. */
 export interface Room {
   copies: number
   attempts: number

@@ -12,6 +12,7 @@ import type {
   Queue,
   RecordedActor,
   RecordedRange,
+  RecordedRecipients,
   Recorder,
   Stream,
 } from '../machine/index.ts'
@@ -115,7 +116,7 @@ export class JournalRecorder implements Recorder {
     first: number,
     count: number,
     position: number,
-    { queues, streams }: Parameters<Recorder['published']>[4],
+    { queues, streams, hasMore }: RecordedRecipients,
   ): void {
     const isSameFrame = frame === this.#frame
     if (isSameFrame && first >= this.#publishFirst && first < this.#publishEnd) return
@@ -127,7 +128,7 @@ export class JournalRecorder implements Recorder {
     this.#publishFirst = first
     this.#publishEnd = first + count
     this.#publishTopic = -1
-    if (isErased && queues.length + kept!.length === 0) return
+    if (isErased && !hasMore && queues.length + kept!.length === 0) return
     this.#publishTopic = topic
     const { block } = this
     const where = recipientsRow(block, queues, kept)

@@ -11,7 +11,8 @@ import type { Match } from './search.ts'
 import type { Sight } from './sight.ts'
 import type { LogPosition, Stay } from './stay.ts'
 
-const ROOM = { copies: 5_000, attempts: 5_000 }
+/** Keeps an answer within the 3 MiB that the answer to a query may have. */
+const ROOM = { copies: 1_000, attempts: 2_000 }
 
 interface Traced extends LogPosition {
   readonly history: History
@@ -125,7 +126,7 @@ export class Tracer {
     const first = Format.longAt(words, at + Format.SEQUENCE)
     for (const history of this.#histories) {
       const i = history.match.sequence - first
-      if (i < 0 || i >= words[at + Format.COUNT]!) continue
+      if (!history.isPublished || i < 0 || i >= words[at + Format.COUNT]!) continue
       if ((table()[words[at + Format.WHO]!] as Format.ClientRow)[0] !== history.match.session) continue
       const position = (words[at + Format.POSITION]! >>> 0) + i
       this.#follow(history, { index: Format.longAt(words, at + Format.INDEX), position })

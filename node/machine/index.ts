@@ -78,7 +78,14 @@ export type { StoreView } from './queries/streams/keys.ts'
 export type { PlannedRange, ReadPlan, SealedRange } from './queries/streams/streams.ts'
 export type { Attachment, Effect, Rewrite, Seal } from './state/effect.ts'
 export type { Totals } from './state/objects/totals.ts'
-export type { DeliveryEnd, Departure, RecordedActor, RecordedRange, Recorder } from './state/recorder.ts'
+export type {
+  DeliveryEnd,
+  Departure,
+  RecordedActor,
+  RecordedRange,
+  RecordedRecipients,
+  Recorder,
+} from './state/recorder.ts'
 export { type JobId, jobKey } from './state/results.ts'
 export { destinationOf, isHalted, type Schedule } from './state/schedules.ts'
 export type { Consumer, Listener, Queue, Stream } from './state/state.ts'

@@ -129,6 +129,7 @@ class HandMadeSource implements AdminSource {
       streamPages: { missing: 0, lost: 0, repaired: 0 },
       cleaner: { passes: 0, uncleanable: 0 },
       repairedBodiesTotal: 6,
+      journal: { bytes: 8_192, ageMs: 90_000, lostBlocksTotal: 2, skippedIdsTotal: 3 },
       diskFreeBytes: 5_000,
       diskFull: false,
     }
@@ -356,6 +357,10 @@ describe('/metrics', () => {
       'meshmq_installs_total 1',
       'meshmq_bodies_missing 0',
       'meshmq_bodies_repaired_total 6',
+      'meshmq_journal_bytes 8192',
+      'meshmq_journal_age_seconds 90',
+      'meshmq_journal_blocks_lost_total 2',
+      'meshmq_journal_ids_skipped_total 3',
       'meshmq_disk_free_bytes 5000',
       'meshmq_disk_full 0',
       'meshmq_connections 7',

@@ -351,8 +351,18 @@ function addStorage(registry: Registry, storage: StorageMetrics): void {
     'Compacted partitions whose last pass failed',
     uncleanable,
   )
+  if (storage.journal !== undefined) addJournal(registry, storage.journal)
   addGauge(registry, 'meshmq_disk_full', '1 while publishes are refused for lack of space', Number(storage.diskFull))
   if (diskFreeBytes !== undefined) addGauge(registry, 'meshmq_disk_free_bytes', 'Free space of the disk', diskFreeBytes)
+}
+
+function addJournal(registry: Registry, journal: NonNullable<StorageMetrics['journal']>): void {
+  addGauge(registry, 'meshmq_journal_bytes', "Disk space of this node's journal", journal.bytes)
+  addGauge(registry, 'meshmq_journal_age_seconds', 'How far back the journal reaches', journal.ageMs / 1_000)
+  const lost = 'Blocks of the journal that were lost to a slow, failing or damaged disk'
+  addCounter(registry, 'meshmq_journal_blocks_lost_total', lost, journal.lostBlocksTotal)
+  const skipped = 'Messages that the journal finds only by their message ids'
+  addCounter(registry, 'meshmq_journal_ids_skipped_total', skipped, journal.skippedIdsTotal)
 }
 
 function addMemory(registry: Registry, { alarm, liveBytes, limitBytes }: MemoryStatus): void {

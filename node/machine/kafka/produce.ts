@@ -121,7 +121,9 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   }
   // The records of a transaction reach the other recipients with its commit.
   const recipients =
-    transaction === undefined ? { ...others, streams: [stream, ...streams] } : { queues: [], streams: [stream] }
+    transaction === undefined
+      ? { ...others, streams: [stream, ...streams] }
+      : { queues: [], streams: [stream], hasMore: isStored(others) }
   state.recorder?.published(frame, 0, count, ranges[0]!.position, recipients)
   const buffer = others.queues.length > 1 ? FanOutBuffer.for(state, frame) : undefined
   for (let i = 0, number = 0; i < count; i += ranges[number++]!.count) {

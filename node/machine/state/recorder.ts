@@ -29,6 +29,9 @@ export type DeliveryEnd =
 /** Why messages leave a queue. A `cancelled` job was removed with its flow's parent, by an earlier call. */
 export type Departure = FlowOutcome | 'moved' | 'purged' | 'cancelled'
 
+/** `hasMore` means that the messages may enter further queues or streams later. */
+export type RecordedRecipients = Pick<Route, 'queues' | 'streams'> & { readonly hasMore?: boolean }
+
 export interface Recorder {
   /** The sender of the frame that is being applied. */
   actor: RecordedActor | undefined
@@ -41,13 +44,7 @@ export interface Recorder {
    * The frame's messages from number `first` on, which have one destination, enter these queues and streams. A call for
    * a part of the previous call's messages is ignored.
    */
-  published(
-    frame: PublishFrame,
-    first: number,
-    count: number,
-    position: number,
-    recipients: Pick<Route, 'queues' | 'streams'>,
-  ): void
+  published(frame: PublishFrame, first: number, count: number, position: number, recipients: RecordedRecipients): void
   /** The leader has written messages to the log again. They have a new position, and keep their ids. */
   relogged(range: RecordedRange, session: number, sequence: number): void
   /** Messages enter a queue other than by their publish. */
