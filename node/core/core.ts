@@ -569,6 +569,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       checkpointing: this.checkpointing,
       segments: this.segments,
       cleaner: this.cleaner,
+      journal: this.journal,
       bucket: this.bucket,
       stalledGroups: this.#stalledGroups,
       machineUpgrade: this.machineUpgrade,

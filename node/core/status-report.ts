@@ -33,6 +33,7 @@ import type { NodeConfig } from '../config/config.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/table/row.ts'
+import type { Journal } from '../journal/journal.ts'
 import { type Boot, type Machine, PAGE_BYTES, type QueueView } from '../machine/index.ts'
 import type { AddressBook } from '../members/address-book.ts'
 import type { BootstrapGuard } from '../members/bootstrap-guard.ts'
@@ -74,6 +75,7 @@ export interface StatusReporterOptions {
   readonly checkpointing: Checkpointing
   readonly segments: Pick<StreamSegments, 'pages' | 'hasWrongSizes'>
   readonly cleaner: Pick<Cleaner, 'counts'>
+  readonly journal: Pick<Journal, 'metrics'>
   readonly bucket: Pick<NodeBucket, 'metrics' | 'warnings'>
   readonly stalledGroups: { readonly count: number }
   readonly machineUpgrade: MachineUpgrade
@@ -393,6 +395,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         repairedBodiesTotal: repairedBodies,
         streamPages: this.#options.segments.pages.counts,
         cleaner: this.#options.cleaner.counts,
+        journal: this.#options.journal.metrics,
         diskFreeBytes: disk.freeBytes,
         diskFull: disk.isFull,
       },
