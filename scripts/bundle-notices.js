@@ -18,9 +18,19 @@ export async function bundle(options) {
     // The link to the source map must stay in the last line.
     const end = options.sourcemap && file.endsWith('.js') ? text.lastIndexOf('//# sourceMappingURL=') : text.length
     mkdirSync(path.dirname(file), { recursive: true })
-    writeFileSync(file, text.slice(0, end) + notices + text.slice(end))
+    const whole = text.slice(0, end) + notices + text.slice(end)
+    writeFileSync(file, file.endsWith('.js') ? toLatin1(whole) : whole)
   }
   return metafile
+}
+
+/**
+ * V8 keeps the text of every module, and takes two bytes for each character if a single one is outside Latin-1. esbuild
+ * escapes those in strings and names, but not in comments and regular expressions. No bundled code reads the
+ * raw text of a template that has such a character.
+ */
+function toLatin1(text) {
+  return text.replaceAll(/[\u0100-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 /** The folders of the packages that have code in an output of esbuild. */

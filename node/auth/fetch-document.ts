@@ -1,8 +1,9 @@
 /** Fetches a JSON document from an identity provider, within a limit of size. It follows no redirect. */
 import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
-import { type IncomingMessage, get as plainGet } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { get as tlsGet } from 'node:https'
+import { get as plainGet } from '../base/http.ts'
 import { decodeText, expandHome } from '../base/text-file.ts'
 import type { IssuerOptions } from '../config/options.ts'
 

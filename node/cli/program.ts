@@ -72,13 +72,20 @@ Durations: 500ms, 5s, 10m, 1h30m, 7d. A number without a unit is milliseconds, u
 Environment: MESHMQ_SERVERS and MESHMQ_TOKEN for clients, MESHMQ_SECRET and MESHMQ_TOKENS for nodes, MESHMQ_DEBUG for stacks.
 Exit codes: 0 done, 1 failed, 2 usage error. An error is one line on standard error.`
 
-function createProgram(): Command {
+function createProgram(name: string | undefined): Command {
   const program = new Command('meshmq')
     .description('A distributed pub/sub mesh and message queue.')
     .version(packageVersion())
     .exitOverride()
     .configureOutput({ outputError: () => {} })
     .addHelpText('after', hints)
+  // A node would keep the other commands in its memory for as long as it runs.
+  if (name === 'start') addStartCommand(program)
+  else addCommands(program)
+  return program
+}
+
+function addCommands(program: Command): void {
   program.commandsGroup('Run nodes:')
   addDevCommand(program)
   addStartCommand(program)
@@ -128,12 +135,11 @@ function createProgram(): Command {
   addContextCommands(program)
   addCompletionCommand(program)
   program.helpCommand(true)
-  return program
 }
 
 async function run(args: readonly string[]): Promise<number> {
   try {
-    await createProgram().parseAsync(args, { from: 'user' })
+    await createProgram(args[0]).parseAsync(args, { from: 'user' })
     return Number(process.exitCode ?? 0)
   } catch (error) {
     if (error instanceof Interruption) return error.endProcess()

@@ -2,11 +2,12 @@
  * The main port of a node, shared by HTTP requests and the WebSockets of clients and peers. Each listener registers its
  * handler here and does its own admission checks.
  */
-import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http'
+import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { parseTarget } from '../admin/index.ts'
 import { atMostEvery, systemClock } from '../base/clock.ts'
+import { createServer } from '../base/http.ts'
 import type { HostPort } from '../config/address.ts'
 import type { Logger } from '../logging/logger.ts'
 import { openPort } from '../net/listen.ts'

@@ -6,6 +6,8 @@ import { heapLimitBytes } from '../base/heap-limit.ts'
 import type { BaseNodeOptions } from '../config/options.ts'
 import { embeddedNodeOf } from '../embedded-node.ts'
 import type { LogFields, Logger, LogLevel } from '../logging/logger.ts'
+import { collectWhenIdle } from '../memory/idle-collection.ts'
+import { ProcessHeap } from '../memory/process-heap.ts'
 import { Node } from '../server.ts'
 import { Calls, resultOf } from './calls.ts'
 import { HostWatch } from './host-watch.ts'
@@ -41,6 +43,9 @@ async function claimLockFile(directory: string): Promise<() => void> {
 }
 
 function serve(node: Node): void {
+  // Bun and Deno do not report how busy a thread is.
+  if ((process.versions.bun ?? process.versions.deno) === undefined)
+    collectWhenIdle(() => new ProcessHeap().collectNow())
   const { failed, ...embedded } = embeddedNodeOf(node)
   const entries = Object.entries(embedded)
   const methods = new Map(entries.filter(([, each]) => typeof each === 'function'))

@@ -1,8 +1,9 @@
 /** The adapter for SQS and SNS: an HTTP server on the sockets that the node accepts. */
 import { randomUUID } from 'node:crypto'
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { atMostEvery, systemClock } from '../../base/clock.ts'
+import { createServer } from '../../base/http.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { ClientPool } from './clients.ts'
 import { AwsError } from './codec/errors.ts'

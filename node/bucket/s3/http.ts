@@ -1,7 +1,8 @@
 /** Sends one HTTP request, and reads its whole response, within limits of time and size. */
-import { type IncomingHttpHeaders, request as plainRequest } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http'
 import { request as tlsRequest } from 'node:https'
 import type { Clock } from '../../../raft/index.ts'
+import { request as plainRequest } from '../../base/http.ts'
 
 /** A request fails after this time, even if it still makes progress. */
 const REQUEST_MS_MAX = 600_000

@@ -5,13 +5,14 @@
  * This uses Node's own HTTP client. `fetch` gives up after five minutes, while a change of the members may take an
  * hour. It also refuses ports on which browsers suspect other protocols (6000, 10080).
  */
-import { type IncomingMessage, request as requestHttp } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import type { SecureContextOptions } from 'node:tls'
 import { tlsProblem } from '../../../client/connection/connect-diagnosis.ts'
 import { prefixOf } from '../../../client/connection/server-url.ts'
 import type { ClientTlsOptions } from '../../../client/index.ts'
 import { type ErrorCode, errorKinds, isErrorCode, MeshError, type Outcome } from '../../../wire/errors.ts'
+import { request as requestHttp } from '../../base/http.ts'
 
 export interface AdminAnswer {
   readonly ok: boolean

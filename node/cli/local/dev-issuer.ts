@@ -1,9 +1,10 @@
 /** The identity provider of `meshmq dev --issuer`. It signs whatever claims a program or page on this machine asks for. */
 
 import { once } from 'node:events'
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../../wire/errors.ts'
 import { TokenSigner } from '../../auth/token-signer.ts'
+import { createServer } from '../../base/http.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 import type { IssuerOptions } from '../../config/options.ts'
 
