@@ -18,6 +18,7 @@ import { startRows } from './frameworks/start.ts'
 import { frameworksWorkload } from './frameworks/workload.ts'
 import { jobsWorkload } from './jobs/workload.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
+import { listenersWorkload } from './listeners/workload.ts'
 import { offloadRows } from './offload/workload.ts'
 import { type BenchOptions, isProtocol, type ProtocolName, parseBenchOptions, type WorkloadName } from './options.ts'
 import { partitionsWorkload } from './partitions/workload.ts'
@@ -53,6 +54,7 @@ const protocolWorkloads = {
   frameworks: frameworksWorkload,
   'large-scripts': largeScriptsWorkload,
   'python-calls': pythonCallsWorkload,
+  listeners: listenersWorkload,
 }
 
 function rowsOf(

@@ -37,6 +37,7 @@ const aliases = {
   services: 'W31',
   features: 'W32',
   'python-calls': 'W33',
+  listeners: 'W34',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -68,6 +69,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'services',
   'features',
   'python-calls',
+  'listeners',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -99,6 +101,7 @@ const protocolPeers = {
   services: ['nats'],
   features: ['nats', 'rabbitmq', 'redis', 'kafka', 'elasticmq'],
   'python-calls': ['nats', 'rabbitmq'],
+  listeners: ['nats', 'nats-sync', 'socket.io'],
 } as const
 export type ProtocolName = keyof typeof protocolPeers
 const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
@@ -106,6 +109,9 @@ const protocolNames = Object.keys(protocolPeers) as readonly ProtocolName[]
 export function isProtocol(name: WorkloadName): name is ProtocolName {
   return name in protocolPeers
 }
+
+/** The workloads that can also run on one node. */
+const singleNodeNames: readonly WorkloadName[] = ['features', 'python-calls', 'listeners']
 
 /** The workloads that --slices measures. */
 const slicedNames: readonly WorkloadName[] = ['request-reply', 'publish-latency', 'publishers']
@@ -118,8 +124,8 @@ export function isPeer(name: string): name is PeerName {
 }
 
 /** What --peers accepts: a peer, the floor for bytes, or another built checkout of meshmq. */
-export type ContenderName = PeerName | 'kafka' | 'elasticmq' | 'floor' | `build:${string}`
-const contenderChoices = [...peerNames, 'kafka', 'elasticmq', 'floor', 'build:DIR']
+export type ContenderName = PeerName | 'kafka' | 'elasticmq' | 'socket.io' | 'floor' | `build:${string}`
+const contenderChoices = [...peerNames, 'kafka', 'elasticmq', 'socket.io', 'floor', 'build:DIR']
 
 /** The workloads that the floor can run. */
 const floorNames: readonly WorkloadName[] = ['publish', 'publish-latency']
@@ -128,7 +134,7 @@ const floorNames: readonly WorkloadName[] = ['publish', 'publish-latency']
 export function canRun(contender: ContenderName, workload: WorkloadName): boolean {
   if (isProtocol(workload))
     return buildOf(contender) !== undefined || protocolPeers[workload].some((peer) => peer === contender)
-  if (contender === 'kafka' || contender === 'elasticmq') return false
+  if (contender === 'kafka' || contender === 'elasticmq' || contender === 'socket.io') return false
   if (contender === 'floor') return floorNames.includes(workload)
   if (contender === 'rabbitmq' && (workload === 'append' || workload === 'replay')) return false
   return sharedNames.some((name) => name === workload)
@@ -180,7 +186,7 @@ export interface BenchOptions {
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
   readonly directory: string
-  /** The number of nodes of each broker. Only `features` and `python-calls` run on one. */
+  /** The number of nodes of each broker. Only `singleNodeNames` run on one. */
   readonly nodes: number
   /** First of ten ports: three for each node of meshmq. Each peer that runs at the same time has ten more. */
   readonly port: number
@@ -265,7 +271,7 @@ Other brokers (${sharedNames.join(', ')}):
   --ack-every=100   with amqplib: messages per acknowledgement
 
 Workloads in rounds (${protocolNames.join(', ')}):
-  --peers=kafka,elasticmq,redis,build:DIR   servers that take turns with meshmq
+  --peers=kafka,elasticmq,redis,socket.io,build:DIR   servers that take turns with meshmq
   --programs=DIR,…  kafka: Kafka's jars; elasticmq: ElasticMQ's jars
   --only=INCR,lz4   runs only the loads whose names, without commas, contain one of these texts
 
@@ -274,7 +280,7 @@ Single workloads:
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 long-backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib); start: jobs; features: the largest input
-  --nodes=3         features, python-calls: or 1, for meshmq and its peers
+  --nodes=3         ${singleNodeNames.join(', ')}: or 1, for meshmq and its peers
   --load=25,50,75   under-load, soak: percent of the peak throughput
   --rate=50000      under-load, soak: messages a second, in place of --load; mixed-sizes (default: 1000)
   --minutes=60      under-load (each row), soak, retries: duration
@@ -364,9 +370,9 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   if (compares && features.some((name) => name !== 'plain'))
     throw new Error('--with is for the SDK of meshmq: leave out --peers, --amqp and --redis')
   const isFeatures = workloads.every((name) => name === 'features')
-  const runsOnOne = workloads.every((name) => name === 'features' || name === 'python-calls')
+  const runsOnOne = workloads.every((name) => singleNodeNames.includes(name))
   if (values.nodes !== '3' && !(values.nodes === '1' && runsOnOne))
-    throw new Error('--nodes must be 3, or 1 for the workloads features and python-calls')
+    throw new Error(`--nodes must be 3, or 1 for the workloads ${singleNodeNames.join(', ')}`)
   return {
     workloads,
     nodes: Number(values.nodes),

@@ -117,7 +117,9 @@ function loadOf(stepOf: (server: Server) => Step, units: number, turnMs: number)
       do count += units * (await stepOf(server)())
       while (performance.now() < startMs + turnMs)
       const seconds = (performance.now() - startMs) / 1_000
-      return { '': { count, seconds, cpu: meter(), nodeBytes: Number.NaN, logEntries: Number.NaN } }
+      return {
+        '': { count, seconds, cpu: meter(), nodeBytes: Number.NaN, ownBytes: Number.NaN, logEntries: Number.NaN },
+      }
     },
   }
 }

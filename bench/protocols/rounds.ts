@@ -18,6 +18,8 @@ export interface Phase extends Work {
   readonly cpu: NodeCpu
   /** The peak of the memory of all nodes together. */
   readonly nodeBytes: number
+  /** The same without the pages of files, such as the program's, which processes share. */
+  readonly ownBytes: number
   readonly logEntries: number
 }
 
@@ -25,6 +27,8 @@ export interface Load {
   readonly name: string
   /** True if a run is a single round, whatever `--secs` and `--warm-up` are. */
   readonly isLong?: boolean
+  /** The peers that cannot run this load. */
+  readonly without?: readonly string[]
   /** Runs one round, and resolves with its phases by name. `id` is new in each round, for the names of queues or keys. */
   round(server: Server, id: string): Promise<Readonly<Record<string, Phase>>>
 }
@@ -39,8 +43,8 @@ export async function measurePhase(server: Server, run: () => Promise<Work>): Pr
   const logEntries = async () => (await server.logEntries?.()) ?? Number.NaN
   const entriesBefore = await logEntries()
   const cpu = meterCpu(server.pids)
-  const [work, nodeBytes] = await withPeakBytes(server.pids, run)
-  return { ...work, cpu: cpu(), nodeBytes, logEntries: (await logEntries()) - entriesBefore }
+  const [work, nodeBytes, ownBytes] = await withPeakBytes(server.pids, run)
+  return { ...work, cpu: cpu(), nodeBytes, ownBytes, logEntries: (await logEntries()) - entriesBefore }
 }
 
 /**
@@ -60,9 +64,11 @@ export async function* measureInRounds(
     const rounds = new Rounds([...servers.values()], stopped)
     for (const load of chosen) {
       const runs: Map<string, Figures[]>[] = []
+      const names = [...servers.keys()].filter((name) => !load.without?.includes(name))
+      const own = names.map((name) => servers.get(name)!)
       try {
-        if (options.warmUpSeconds > 0) await rounds.run(load, options.warmUpSeconds)
-        while (runs.length < options.reps) runs.push(await rounds.run(load, options.seconds))
+        if (options.warmUpSeconds > 0) await rounds.run(load, options.warmUpSeconds, own)
+        while (runs.length < options.reps) runs.push(await rounds.run(load, options.seconds, own))
       } catch (error) {
         stopped.throwIfAborted()
         yield { name: `${protocol} ${load.name} failed`, runs: [], problems: [String(error)] }
@@ -70,7 +76,7 @@ export async function* measureInRounds(
       }
       for (const phase of runs[0]!.keys()) {
         const name = [`${protocol} ${load.name}`, phase].filter((part) => part !== '').join(', ')
-        for (const [i, server] of [...servers.keys()].entries())
+        for (const [i, server] of names.entries())
           yield { name: `${name}: ${server}`, runs: runs.map((run) => run.get(phase)![i]!), problems: [] }
       }
     }
@@ -109,8 +115,7 @@ export class Rounds {
    * All servers do the same number of rounds, at least one, until they have had `seconds` each on average. Resolves
    * with the figures of each server, by phase.
    */
-  async run(load: Load, seconds: number): Promise<Map<string, Figures[]>> {
-    const servers = this.#servers
+  async run(load: Load, seconds: number, servers = this.#servers): Promise<Map<string, Figures[]>> {
     const endMs = performance.now() + servers.length * 1000 * seconds
     const rounds = servers.map((): Readonly<Record<string, Phase>>[] => [])
     do {
@@ -143,6 +148,7 @@ function figuresOf(byServer: readonly (readonly Phase[])[]): Figures[] {
       'meshmq is': i === 0 ? Number.NaN : rates[0]! / rates[i]!,
       ...cpuFigures(cpu, count),
       'node MB': Math.max(...rounds.map(({ nodeBytes }) => nodeBytes)) / 1e6,
+      'own MB': Math.max(...rounds.map(({ ownBytes }) => ownBytes)) / 1e6,
       'log entries': perItem(rounds, ({ logEntries }) => logEntries),
       ...Object.fromEntries(totals.map((name) => [name, perItem(rounds, (phase) => phase.totals![name]!)])),
     }

@@ -4,7 +4,7 @@ import { MeshmqBroker } from '../brokers/meshmq.ts'
 import { findPeer, optionsApart } from '../brokers/programs.ts'
 import { type BenchOptions, buildOf, type ContenderName, type PeerName, type ProtocolName } from '../options.ts'
 
-/** The workload whose ports meshmq opens. `jobs` uses the main port, and `python-calls` that of AMQP, which is always open. */
+/** The workload whose ports meshmq opens. `jobs` and `listeners` use the main port, and `python-calls` that of AMQP, which is always open. */
 export type ServerKind = Exclude<ProtocolName, 'services' | 'features'>
 
 export interface Server {
@@ -12,8 +12,8 @@ export interface Server {
   readonly addresses: readonly string[]
   /** Where the first of these nodes listens for AMQP. Absent for other brokers. */
   readonly amqpUrl?: string
-  /** The URL of the first node of NATS, RabbitMQ or Redis. */
-  readonly peerUrl?: string
+  /** The URL of each node of NATS, RabbitMQ, Redis or Socket.IO. */
+  readonly peerUrls?: readonly string[]
   readonly pids: readonly number[]
   /** The time from the start of the processes until they were ready. */
   readonly startMs: number
@@ -40,7 +40,7 @@ export async function startPeer(name: ContenderName, options: BenchOptions): Pro
   return {
     // The replicas of Redis accept no writes.
     addresses: [new URL(broker.urls[0]!).host],
-    peerUrl: broker.urls[0]!,
+    peerUrls: broker.urls,
     pids: broker.pids,
     startMs: performance.now() - startedMs,
     stop: () => broker.stop().then(() => rmSync(broker.directory, { recursive: true, force: true })),
@@ -64,7 +64,7 @@ export async function startServers(
 
 async function startMeshmq(workload: ServerKind, options: BenchOptions): Promise<Server> {
   const protocol = workload === 'frameworks' || workload === 'large-scripts' ? 'redis' : workload
-  const needsNoPort = protocol === 'jobs' || protocol === 'python-calls'
+  const needsNoPort = protocol === 'jobs' || protocol === 'listeners' || protocol === 'python-calls'
   const startedMs = performance.now()
   const broker = await MeshmqBroker.start(needsNoPort ? options : { ...options, protocol }, options.nodes)
   const startMs = performance.now() - startedMs

@@ -30,7 +30,7 @@ export function pythonCallsWorkload({ sizes, messages }: BenchOptions): Protocol
 
 async function runRound(server: Server, id: string, count: number, inFlight: number, size: number): Promise<Phase> {
   const isMeshmq = server.amqpUrl !== undefined
-  const place = isMeshmq ? [server.amqpUrl, `amq.request.echo.${id}`] : [server.peerUrl!, `echo.${id}`]
+  const place = isMeshmq ? [server.amqpUrl, `amq.request.echo.${id}`] : [server.peerUrls![0]!, `echo.${id}`]
   using service = startRole('serve', ...place)
   await service.nextLine()
   using caller = startRole('call', ...place, `${count}`, `${inFlight}`, `${size}`)

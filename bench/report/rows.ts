@@ -28,6 +28,8 @@ export const peerTitles: Readonly<Record<string, string>> = {
   kafka: 'Kafka',
   elasticmq: 'ElasticMQ',
   nats: 'NATS',
+  'nats-sync': 'NATS that syncs',
+  'socket.io': 'Socket.IO',
   rabbitmq: 'RabbitMQ',
   redis: 'Redis',
 }
@@ -49,10 +51,10 @@ const replay: Command = {
   minutesMax: 10,
 }
 const memory: Command = {
-  args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=2 --reps=1',
+  args: 'memory --like=publish-consume --size=128,1024,65536 --window=500 --secs=10 --idle=60 --reps=1',
   peers: [],
   omitsBuilds: true,
-  minutesMax: 6,
+  minutesMax: 12,
 }
 const amqp: Command = {
   args: 'publish,publish-consume --amqp --ack-every=1 --reuse',
@@ -84,6 +86,15 @@ const latency: Command = {
   peers: QUEUES,
   minutesMax: 12,
 }
+const SYNCING = { peers: ['nats-sync'], omitsBuilds: true, minutesMax: 6 } as const
+const synced: Command = { args: 'publish --size=128,1024,65536 --window=500 --warm-up=1 --secs=2 --reuse', ...SYNCING }
+const syncedSlices: Command = { args: 'publishers,publish-latency --warm-up=8 --slices=4', ...SYNCING }
+const listeners: Command = {
+  args: 'listeners --nodes=1 --size=128,1024 --warm-up=0 --secs=1',
+  peers: ['nats'],
+  minutesMax: 20,
+}
+const broadcasts: Command = { ...listeners, peers: ['nats', 'socket.io'] }
 /** Each run needs a new cluster, and RabbitMQ takes too long to start. */
 const cold: Command = { args: 'cold-publish', peers: ['nats', 'redis'], omitsBuilds: true, minutesMax: 6 }
 const failover: Command = { args: 'failover --after=3', peers: [], omitsBuilds: true, minutesMax: 6 }
@@ -211,6 +222,26 @@ const latencyRows = [
   row('latency-request-2', 'Request, two nodes', requests, request(1, 'two nodes'), 'p50 ms'),
 ]
 
+const syncedRows = [
+  ...Object.entries({ '128 B': 128, '1 KiB': 1024, '64 KiB': 65536 }).map(([label, size]) =>
+    row(`synced-${size}-bytes`, `Publish, ${label}`, synced, `publish ${size} B, 500 in flight`),
+  ),
+  row('synced-publishers', '64 publishers', syncedSlices, 'publishers 128 B, 64 in flight'),
+  row('synced-single', 'One publish at a time', syncedSlices, 'publish-latency 128 B, 1 in flight'),
+]
+
+const listenerRows = [
+  ['broadcast', 'Broadcasts', 'broadcasts to 1000', '128 B at full rate'],
+  ['1k', 'Broadcasts of 1 KiB', 'broadcasts to 1000', '1024 B at full rate'],
+  ['paced', 'Broadcasts, 10 a second', 'broadcasts to 1000', '128 B at 10 a second'],
+  ['private', 'Private queues, 10 a second', 'private queues of 1000', '128 B at 10 a second'],
+  ['durable', '100 durable queues', 'durable queues of 100', '128 B at full rate'],
+  ['stream-full', 'Readers of a stream', 'stream readers of 1000', '128 B at full rate'],
+  ['stream-paced', 'Readers of a stream, 10 a second', 'stream readers of 1000', '128 B at 10 a second'],
+].map(([id, label, load, phase]) =>
+  loadRow(`listeners-${id}`, label!, load!.startsWith('broadcasts') ? broadcasts : listeners, load!, phase),
+)
+
 const memoryRows = [
   row('memory-128', '128 B', memory, 'memory, publish-consume 128 B, 500 in flight', 'peak MB'),
   row('memory-1k', '1 KiB', memory, 'memory, publish-consume 1024 B, 500 in flight', 'peak MB'),
@@ -239,6 +270,8 @@ export const groups = {
   amqp: amqpRows,
   sdk: sdkRows,
   latency: latencyRows,
+  synced: syncedRows,
+  listeners: listenerRows,
   memory: memoryRows,
   frameworkMemory: frameworkMemoryRows,
   start: startRows,
@@ -266,6 +299,10 @@ export const commands: readonly Command[] = [
   publishers,
   requests,
   latency,
+  synced,
+  syncedSlices,
+  broadcasts,
+  listeners,
   failover,
   cold,
   features,

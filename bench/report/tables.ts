@@ -63,10 +63,21 @@ function tablesOf(results: Results): Record<string, string> {
     'sdk-cpu': table('CPU seconds per million', groups.sdk, cpu(groups.sdk)),
     latency: table('Median latency, ms', groups.latency, compared(groups.latency)),
     'latency-cpu': table('CPU seconds per million', groups.latency, cpu(groups.latency)),
+    synced: withCpu('Messages per second', groups.synced),
+    listeners: table(
+      'Deliveries per second',
+      groups.listeners.filter(({ name }) => name.endsWith('full rate')),
+      compared(groups.listeners),
+    ),
+    'listeners-cpu': table('For a delivery, µs', groups.listeners, [
+      ...brokersIn(groups.listeners).map((broker) => runs(titleOf(broker), broker, 'node CPU s/M')),
+      ...brokersIn(groups.listeners).map((broker) => medians(`MB, ${titleOf(broker)}`, broker, 'node MB', 'own MB')),
+    ]),
     memory: table('Message size', groups.memory, [
       runs('Messages per second', 'meshmq', 'msgs/s'),
-      runs('Before, MB', 'meshmq', 'fresh MB'),
-      runs('Peak, MB', 'meshmq'),
+      medians('Before, MB', 'meshmq', 'fresh MB', 'fresh own MB'),
+      medians('Peak, MB', 'meshmq', 'peak MB', 'peak own MB'),
+      medians('A minute later, MB', 'meshmq', 'after 60 s MB', 'after 60 s own MB'),
     ]),
     'framework-memory': table('Peak, MB', groups.frameworkMemory, compared(groups.frameworkMemory)),
     start: table('', groups.start, [

@@ -1,5 +1,6 @@
 /** The process of one role: `main.ts ROLE PARAMS-AS-JSON`. The benchmark controls it over the IPC channel. */
 
+import { listeners } from '../listeners/role.ts'
 import { serviceCaller, serviceInstance } from '../services/roles.ts'
 import { backlogReader } from './backlog-reader.ts'
 import { closedLoop } from './closed-loop.ts'
@@ -26,6 +27,7 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
   responder,
   serviceCaller,
   serviceInstance,
+  listeners,
   sliceRunner,
   failoverPublisher,
   pacedPublisher,

@@ -1,5 +1,6 @@
 /** The roles by name, with their parameters and results. */
 
+import type { ListenersParams } from '../listeners/role.ts'
 import type { CallerParams, InstanceParams } from '../services/roles.ts'
 import type { BacklogReaderParams, BacklogReaderResult } from './backlog-reader.ts'
 import type { ClosedLoopParams, ClosedLoopResult } from './closed-loop.ts'
@@ -25,6 +26,7 @@ export interface Roles {
   readonly responder: { params: ResponderParams; result: ResponderResult }
   readonly serviceCaller: { params: CallerParams; result: null }
   readonly serviceInstance: { params: InstanceParams; result: null }
+  readonly listeners: { params: ListenersParams; result: null }
   readonly sliceRunner: { params: SliceRunnerParams; result: null }
   readonly failoverPublisher: { params: FailoverParams; result: FailoverResult }
   readonly pacedPublisher: { params: PacedPublisherParams; result: PacedPublisherResult }

@@ -74,8 +74,17 @@ export function waitedForCoreMs(pid: number): number {
 
 /** The memory of a process that is in RAM now, in bytes. NaN if the process has ended. */
 export function residentBytes(pid: number): number {
+  return statusBytes(pid, /^VmRSS:\s+(\d+) kB$/m)
+}
+
+/** The same without the pages of files, such as the program's, which processes share. */
+export function ownBytes(pid: number): number {
+  return statusBytes(pid, /^RssAnon:\s+(\d+) kB$/m)
+}
+
+function statusBytes(pid: number, field: RegExp): number {
   try {
-    const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+    const line = field.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
     return Number(line?.[1] ?? Number.NaN) * 1024
   } catch {
     return Number.NaN
@@ -88,16 +97,20 @@ export function totalResidentBytes(pids: readonly number[]): number {
 
 const MEMORY_SAMPLE_MS = 100
 
-/** Calls `run`, and returns its result with the peak of the processes' total resident memory meanwhile. */
-export async function withPeakBytes<T>(pids: readonly number[], run: () => Promise<T>): Promise<[T, number]> {
-  let peakBytes = 0
+/** Calls `run`, and returns its result with the peaks of the processes' total resident and own memory meanwhile. */
+export async function withPeakBytes<T>(pids: readonly number[], run: () => Promise<T>): Promise<[T, number, number]> {
+  let [peakBytes, peakOwnBytes] = [0, 0]
   const sample = () => {
     peakBytes = Math.max(peakBytes, totalResidentBytes(pids))
+    peakOwnBytes = Math.max(
+      peakOwnBytes,
+      pids.reduce((sum, pid) => sum + ownBytes(pid), 0),
+    )
   }
   const sampling = setInterval(sample, MEMORY_SAMPLE_MS).unref()
   const result = await run().finally(() => clearInterval(sampling))
   sample()
-  return [result, peakBytes]
+  return [result, peakBytes, peakOwnBytes]
 }
 
 export interface MachineTime {

@@ -1,11 +1,11 @@
 /**
- * `memory`: the resident memory of the nodes when they are fresh, at its peak under full load, and some time after the
- * load. The queue is not deleted, so without a consumer its backlog is part of the last figure.
+ * `memory`: the resident and the own memory of the nodes when they are fresh, at its peak under full load, and some time
+ * after the load. The queue is not deleted, so without a consumer its backlog is part of the last figure.
  */
 import type { LoadPath } from '../options.ts'
 import { timeoutFor } from '../roles/role-process.ts'
 import { sleep } from '../stats/figures.ts'
-import { residentBytes } from '../stats/system.ts'
+import { ownBytes, residentBytes, withPeakBytes } from '../stats/system.ts'
 import { messagesMaxFor, prefetchFor, windowFor } from './byte-limits.ts'
 import type { Bench, Row } from './workload.ts'
 
@@ -18,10 +18,10 @@ export async function memoryWorkload(bench: Bench, size: number, like: LoadPath)
   const queue = queues[0]!
   // A node releases some of the memory of its start within a minute, so both readings follow the same idle time.
   await sleep(idleSeconds * 1000)
-  const fresh = pids.map(residentBytes)
-  const { result, nodeBytes } = await bench.measure(() => load(bench, topic, queue, size, like))
+  const [fresh, freshOwn] = [pids.map(residentBytes), pids.map(ownBytes)]
+  const [result, nodeBytes, peakOwnBytes] = await withPeakBytes(pids, () => load(bench, topic, queue, size, like))
   await sleep(result.endedAt + idleSeconds * 1000 - performance.now())
-  const after = pids.map(residentBytes)
+  const [after, afterOwn] = [pids.map(residentBytes), pids.map(ownBytes)]
   const queued = like === 'publish' ? result.acked : 0
   await bench.checkStored(queue, queued)
   const megabytes = (bytes: readonly number[]) => bytes.reduce((sum, each) => sum + each) / 1e6
@@ -32,6 +32,9 @@ export async function memoryWorkload(bench: Bench, size: number, like: LoadPath)
     'fresh MB': megabytes(fresh),
     'peak MB': nodeBytes / 1e6,
     [`after ${idleSeconds} s MB`]: megabytes(after),
+    'fresh own MB': megabytes(freshOwn),
+    'peak own MB': peakOwnBytes / 1e6,
+    [`after ${idleSeconds} s own MB`]: megabytes(afterOwn),
     'above fresh MB': megabytes(growth),
     'most of one node MB': Math.max(...growth) / 1e6,
   }
