@@ -11,7 +11,7 @@ import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts
 import { limits } from '../../../wire/limits.ts'
 import { attributeBitsIn, type CommonAttributes, DEADLINE_BIT, DedupMode } from '../../../wire/message/attributes.ts'
 import { hasClaims, ownDedupId } from '../../../wire/model/permissions/principal.ts'
-import { ORDERED_COPY_ROUTING_COST } from '../base/constants.ts'
+import { NARROW_ROUTE_QUEUES, ORDERED_COPY_ROUTING_COST, WIDE_ROUTE_COST } from '../base/constants.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import { mergeOnWrite } from '../commands/defaults.ts'
 import {
@@ -246,6 +246,8 @@ function publishFrom(
       'code' in routed
         ? reject(context, session, to, i, rangeEnd, routed)
         : publishRange(context, session, to, frame, i, rangeEnd, routed)
+    if (!('code' in routed) && routed.queues.length > NARROW_ROUTE_QUEUES && state.rules.chargesWideRoutes)
+      context.routing -= WIDE_ROUTE_COST * (routed.queues.length - NARROW_ROUTE_QUEUES)
     if (i < rangeEnd) return i
   }
   return count

@@ -29,6 +29,13 @@ export const SEPARATE_MESSAGE_WORK = 8
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
 /**
+ * Outside a transaction, a range costs this many more units for each queue beyond `NARROW_ROUTE_QUEUES`. At one unit
+ * each, an entry of messages with alternating topics to a thousand queues would take longer than an election timeout.
+ */
+export const WIDE_ROUTE_COST = 7
+export const NARROW_ROUTE_QUEUES = 8
+
+/**
  * The routing cost of a message with a key or a priority, for each queue after the first. Each queue needs memory for
  * such a message. The cost bounds that memory per entry, because the memory alarm can be raised only between entries.
  */

@@ -499,6 +499,8 @@ const firstVersions = {
   hasIdentityQuotas: 10,
   /** All that a principal with claims causes counts toward its share of the quotas, and its keys share one turn. */
   widensShares: 11,
+  /** A publish to many queues costs more of an entry's routing budget (`WIDE_ROUTE_COST`). */
+  chargesWideRoutes: 11,
   /** A client can claim deliveries (`SettleOutcome.claimed`), which stay in flight if it is detached for its silence. */
   keepsClaimedDeliveries: 10,
   /** In one dispatch, the subscriptions of a session get consecutive messages each, instead of alternating. */
