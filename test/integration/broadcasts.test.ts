@@ -75,3 +75,16 @@ it('Permissions apply to broadcasts and listeners, also when they are withdrawn'
   await root.admin.setUser('ann', { rights: { subscribe: ['news.b'] } })
   expect(await root.broadcast('news.a', 1)).toBe(0)
 })
+
+it("A synchronous handler gets a frame's messages without copies, also after it has thrown", async () => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
+  const [sender, client] = [await mesh.client('n1'), await mesh.clientOf(undefined, { logger: false })]
+  const got: Uint8Array[] = []
+  await client.listen<Uint8Array>('news', ({ body }) => {
+    if (got.push(body) === 1) throw new Error('the first fails')
+  })
+  await Promise.all(upTo(3).map((n) => sender.broadcast('news', new Uint8Array(100).fill(n))))
+  await eventually(() => got.length === 3)
+  expect(got.map(([n]) => n)).toEqual([0, 1, 2])
+  expect(new Set(got.map(({ buffer }) => buffer)).size).toBe(1)
+})
