@@ -35,6 +35,7 @@ import { findMessage, type MessageWhereabouts } from './queue/find.ts'
 import { type CheckedFlowJob, type FlowAck, type FlowJob, sendFlow } from './queue/flow.ts'
 import { type QueueOperations, queueOperations } from './queue/operations.ts'
 import { Queue } from './queue/queue.ts'
+import type { readTimeline, Timeline } from './queue/timeline.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { checksAnswers, validAnswer } from './request/answer-schema.ts'
 import type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
@@ -87,7 +88,9 @@ export interface DrainReport {
   readonly unfinished: number
 }
 
-type Operations = OnDemand<QueueOperations & { readonly Schedules: typeof Schedules }>
+type Operations = OnDemand<
+  QueueOperations & { readonly Schedules: typeof Schedules; readonly readTimeline: typeof readTimeline }
+>
 
 /**
  * What differs between the entry points for Node and for browsers, apart from the socket.
@@ -390,11 +393,24 @@ export class Client implements AsyncDisposable {
    * Finds a message by its id: the id of a publish, or `message.id` of a consumer. Returns the queues that have the
    * message and its state in each, or what is known of a message that no queue has. For a message that is gone this may
    * take a while, since the cluster then scans everything that it has stored since the publisher connected.
+   * `timeline` tells what became of it.
    *
    * Rejects with `Validation` for a malformed id or one of another cluster.
    */
   async find(id: string, options?: CallOptions): Promise<MessageWhereabouts> {
     return await findMessage(id, rejectUnknown('find', options), this.#session)
+  }
+
+  /**
+   * Tells what has happened to the messages that have `text` as their id, `correlationId`, `dedupId` or key: who has
+   * published them, and their attempts and their end in each queue that you may read. A message id also finds the
+   * messages with the same `correlationId`. The answer comes from the journal of the client's node, and says how far
+   * back that goes. An empty answer does not prove that nothing was published.
+   *
+   * Rejects with `Precondition` if the node's journal is disabled, and with `Unsupported` if its release has none.
+   */
+  timeline(text: string, options?: CallOptions): Promise<Timeline> {
+    return this.#operations(options, (code) => code.readTimeline(text, options, this.#session))
   }
 
   /**

@@ -31,15 +31,17 @@ await parcels.bind('parcel.*')
 async function handleOrder(order: Message<Order>): Promise<void> {
   const { id, total } = order.body
   if (id % 3 === 0 && order.attempt === 1) throw new Error('the process died')
+  // With the id passed on, `meshmq timeline order-3` shows all three messages of an order.
+  const { correlationId } = order
   await client.transaction((tx) => {
     tx.ack(order)
-    tx.send('invoices', { order: id, amount: total })
-    tx.publish('parcel.packed', { order: id })
+    tx.send('invoices', { order: id, amount: total }, { correlationId })
+    tx.publish('parcel.packed', { order: id }, { correlationId })
   })
 }
 
 const flow = await orders.consume(handleOrder, { concurrency: 5, retry: { initialMs: 10 } })
-for (let id = 1; id <= ORDERS; id++) await orders.send({ id, total: 10 * id })
+for (let id = 1; id <= ORDERS; id++) await orders.send({ id, total: 10 * id }, { correlationId: `order-${id}` })
 
 const invoiced = new Set<number>()
 while (invoiced.size < ORDERS) {

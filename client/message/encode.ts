@@ -45,8 +45,9 @@ function pickProperties(options: MessageProperties, trace: Trace | undefined): M
     return undefined
   }
   return {
-    ...(headers === undefined ? {} : { headers }),
+    // A node's journal finds the id fastest if it is the first property.
     ...(correlationId === undefined ? {} : { correlationId }),
+    ...(headers === undefined ? {} : { headers }),
     ...(replyTo === undefined ? {} : { replyTo }),
     ...(contentType === undefined ? {} : { contentType }),
   }

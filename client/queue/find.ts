@@ -9,6 +9,7 @@ import type {
   QueryRequest,
 } from '../../wire/frames/queries.ts'
 import { idOfUuid, indexOfPublishUuid } from '../../wire/model/message-uuid.ts'
+import type { TimelineClient } from '../../wire/model/timeline.ts'
 import { shown } from '../base/option-values.ts'
 import { defined } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
@@ -58,6 +59,8 @@ export interface MessageWhereabouts {
   readonly topic?: string
   /** When the cluster accepted the message. Undefined if it no longer stores the message. */
   readonly timestamp?: Date
+  /** The client that has published it. Undefined without a `topic`, or if the node no longer knows that client. */
+  readonly publisher?: TimelineClient
 }
 
 export async function findMessage(
@@ -169,5 +172,6 @@ function resultOf({ copies, published, isKnown }: FoundMessage, idPrefix: string
       ...(sinceMs !== undefined && { since: new Date(sinceMs) }),
     })),
     ...(published && { topic: published.topic, timestamp: new Date(published.wallMs) }),
+    ...defined({ publisher: published?.publisher }),
   }
 }

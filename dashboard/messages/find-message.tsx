@@ -1,4 +1,4 @@
-/** The search for a message by its id. */
+/** The search for a message by its id, correlation id, dedup id or key. */
 import { linkTo } from '../route.ts'
 
 export function FindMessage() {
@@ -13,8 +13,9 @@ export function FindMessage() {
     <form class="find" onSubmit={find}>
       <input
         name="id"
-        aria-label="Find a message by id"
-        placeholder="Find a message by id"
+        aria-label="Find a message by id or key"
+        placeholder="Find a message by id or key"
+        title="A message id, correlation id, dedup id or key"
         enterkeyhint="search"
         autocomplete="off"
         autocapitalize="none"

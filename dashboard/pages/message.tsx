@@ -1,6 +1,12 @@
-/** One message, found by its id: the queues that have it, its body, headers and history, and the actions on it. */
+/**
+ * One message, found by its id: the queues that have it, its timeline, body and headers, and the actions on it. For any
+ * other text, the timelines of the messages that have it as their correlation id, dedup id or key.
+ */
 
 import type { Client, ListedMessage, MessageCopy, MessageWhereabouts } from '../../client/browser.ts'
+import { isMessageId } from '../../client/queue/timeline.ts'
+import { RawClient } from '../../client/raw/index.ts'
+import { clientText } from '../../client/timeline-text.ts'
 import { headersOf, keyText } from '../../wire/message/record-fields.ts'
 import { FlowTree } from '../flows/flow-tree.tsx'
 import { bytes, count, moment } from '../format.ts'
@@ -9,6 +15,7 @@ import { HeaderList } from '../messages/headers.tsx'
 import { History } from '../messages/history.tsx'
 import { MessageActions, originOf } from '../messages/message-actions.tsx'
 import { TaskOr, useTask } from '../messages/task.tsx'
+import { Timelines, useTimeline } from '../messages/timeline.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -26,15 +33,39 @@ const absences: Readonly<Record<MessageWhereabouts['state'], string>> = {
   unknown: 'No queue has a message with this id. Streams are not searched.',
 }
 
+/** If the timeline has the message, it tells the rest. */
+const LEFT = 'No queue has this message now.'
+
 const states = { waiting: 'ready', delayed: 'delayed', held: 'in flight', blocked: 'blocked by children' } as const
 
-export function MessagePage({ route }: PageProps) {
+export function MessagePage(props: PageProps) {
+  const text = props.route.name ?? ''
+  return isMessageId(text, RawClient.of(useClient()).idPrefix) ? <OneMessage {...props} /> : <Matches text={text} />
+}
+
+function Matches({ text }: { readonly text: string }) {
+  const { value, error } = useTimeline(text)
+  return (
+    <>
+      <div class="title">
+        <h1>Messages with {text}</h1>
+      </div>
+      <Failure error={error} />
+      {value === undefined && error === undefined && <Nothing>Searching…</Nothing>}
+      {value !== undefined && <Timelines text={text} timeline={value} />}
+    </>
+  )
+}
+
+function OneMessage({ route }: PageProps) {
   const client = useClient()
   const may = useMay()
   const id = route.name ?? ''
   const wanted = Object.fromEntries(route.params)
   const { value, error } = usePoll(() => load(client, id, wanted), 2 * SECOND, JSON.stringify(wanted))
   const { found, copy, message, refusal, results = [] } = value ?? {}
+  const timeline = useTimeline(id)
+  const isInJournal = timeline.value?.messages.some(({ matchedBy }) => matchedBy === 'id')
   return (
     <>
       <div class="title">
@@ -46,21 +77,14 @@ export function MessagePage({ route }: PageProps) {
       <Failure error={error ?? refusal} />
       {value === undefined && error === undefined && <Nothing>Searching…</Nothing>}
       {found !== undefined && message === undefined && refusal === undefined && results.length === 0 && (
-        <Nothing>{absences[found.state]}</Nothing>
+        <Nothing>{isInJournal && found.state !== 'queued' ? LEFT : absences[found.state]}</Nothing>
       )}
-      {results.map(({ queue, job, refusal }) => (
-        <section key={queue}>
-          <h2>
-            Result in <a href={linkTo('queues', queue, { tab: 'results' })}>{queue}</a>
-          </h2>
-          {job === undefined ? <Failure error={refusal} /> : <JobTable jobs={[job]} />}
-        </section>
-      ))}
       {copy !== undefined && (
         <dl class="details">
           <Detail label="State">
             <State copy={copy} /> in <a href={linkTo('queues', copy.queue)}>{copy.queue}</a>
           </Detail>
+          <Detail label="Publisher">{found!.publisher && clientText(found!.publisher)}</Detail>
           <Detail label="Other copies">
             {found!.copies.length > 1 &&
               found!.copies
@@ -74,12 +98,23 @@ export function MessagePage({ route }: PageProps) {
           </Detail>
         </dl>
       )}
+      {results.map(({ queue, job, refusal }) => (
+        <section key={queue}>
+          <h2>
+            Result in <a href={linkTo('queues', queue, { tab: 'results' })}>{queue}</a>
+          </h2>
+          {job === undefined ? <Failure error={refusal} /> : <JobTable jobs={[job]} />}
+        </section>
+      ))}
       {copy !== undefined && message !== undefined && (
         <FlowTree queue={may('read', copy.queue) ? copy.queue : (originOf(copy) ?? copy.queue)} id={message.id} />
       )}
       {copy !== undefined && message !== undefined && (
         <Content queue={originOf(copy) ?? copy.queue} message={message} />
       )}
+      {(timeline.value ?? timeline.error) !== undefined && <h2>Timeline</h2>}
+      {timeline.error !== undefined && <p class="quiet">{timeline.error.message}</p>}
+      {timeline.value !== undefined && <Timelines text={id} timeline={timeline.value} />}
     </>
   )
 }
@@ -95,12 +130,16 @@ async function load(client: Client, id: string, wanted: { readonly queue?: strin
     copies.find(({ queue }) => queue === wanted.origin) ??
     copies.find((each) => each.isDeadLetter) ??
     copies[0]
-  if (copy === undefined) return { found, results: await resultsOf(client, id) }
+  // A job may have ended in one queue while it waits in another.
+  const results = (await resultsOf(client, id)).filter(({ queue }) =>
+    copies.every((each) => (originOf(each) ?? each.queue) !== queue),
+  )
+  if (copy === undefined) return { found, results }
   try {
-    return { found, copy, message: await client.queue(copy.queue).get(id, { origin: originOf(copy) }) }
+    return { found, results, copy, message: await client.queue(copy.queue).get(id, { origin: originOf(copy) }) }
   } catch (error) {
     // The permission `observe` is enough to see where a message is, but not to read it.
-    if (isForbidden(error)) return { found, copy, refusal: error }
+    if (isForbidden(error)) return { found, results, copy, refusal: error }
     throw error
   }
 }

@@ -40,6 +40,7 @@ import { addReplyCommand } from './messages/reply.ts'
 import { addRequestCommand } from './messages/request.ts'
 import { addRespondersCommand } from './messages/responders.ts'
 import { addSubscribeCommand } from './messages/subscribe.ts'
+import { addTimelineCommand } from './messages/timeline.ts'
 import { addMigrateCommand } from './migrate/command.ts'
 import { nameSources, nameSourcesOfUncaught } from './process/stack-traces.ts'
 import { addDefinitionCommands } from './queues/definitions.ts'
@@ -102,6 +103,7 @@ function addCommands(program: Command): void {
   addQueueCommands(program)
   addMessageCommands(program)
   addFindCommand(program)
+  addTimelineCommand(program)
   addDlqCommands(program)
   addJobCommands(program)
   addScheduleCommands(program)

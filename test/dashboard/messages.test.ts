@@ -65,9 +65,10 @@ it('An operator finds one failed job among a million, reads its error, retries i
   await find(page, ` ${last.id} `)
   await sees(page, 'the last job')
   await find(page, cancelled.id)
-  await sees(page, 'No queue has this message any more.')
+  await sees(page, 'No queue has this message now.')
+  await sees(page.locator('.timeline'), /^removed by/)
   await find(page, 'nonsense')
-  await sees(page, "'nonsense' is not the id of a message")
+  await sees(page, "dedup id or key 'nonsense'")
   await jobs.delete()
 })
 

@@ -39,6 +39,7 @@ import type {
   StreamInfo,
   StreamPage,
 } from '../model/stream.ts'
+import type { TimelineAnswer, TimelineClient } from '../model/timeline.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
 /** Maps each kind of query to [request fields, answer type]. Every request also has the `CommonFields`. */
@@ -59,6 +60,8 @@ export interface QueryTypes {
   list: [ListFields, MessagePage]
   locate: [LocateFields, MessagePage]
   find: [FindFields, FoundMessage | FoundPublish]
+  /** `name` is a correlation id, a dedup id or a key. `message` is a message id that the same text stands for. */
+  timeline: [Pick<FindFields, 'message'>, TimelineAnswer]
   job: [JobFields, JobRow[]]
   /** A long poll that ends when the job differs from what the client has seen. */
   jobChange: [Pick<JobFields, 'message' | 'waitMs' | 'isRepeated'> & SeenJob, JobChange]
@@ -616,7 +619,7 @@ export interface FoundMessage {
   /** The range of the log that is not searched yet, for the next query. Absent if the search is over. */
   readonly rest?: { readonly from: number; readonly to: number; readonly entries?: readonly number[] }
   /** The topic and the time of the message's publication. Absent if the searched range of the log does not have it. */
-  readonly published?: { readonly topic: string; readonly wallMs: number }
+  readonly published?: { readonly topic: string; readonly wallMs: number; readonly publisher?: TimelineClient }
   readonly copies: readonly FoundCopy[]
   /** The streams whose groups may not have read the message yet. Each can be searched by a query with `unread`. */
   readonly streams?: readonly string[]

@@ -4,6 +4,9 @@ import type { DeathReason } from './delivery.ts'
 /** An answer has at most this many messages, the newest ones. */
 export const TIMELINE_MESSAGES_MAX = 100
 
+/** The longest text that a query may ask for, in characters. It is far above any id or key that the journal keeps. */
+export const TIMELINE_TEXT_CHARS_MAX = 65_536
+
 /** Which of a message's ids is the text that was asked for. */
 export type TimelineMatch = 'id' | 'correlationId' | 'dedupId' | 'key'
 
@@ -32,14 +35,7 @@ export type TimelineEnd = 'acknowledged' | 'dead' | 'expired' | 'removed' | 'pur
  * - `running`: the consumer still has the message.
  */
 export type AttemptOutcome =
-  | 'acknowledged'
-  | 'failed'
-  | 'rejected'
-  | 'released'
-  | 'timeout'
-  | 'returned'
-  | 'removed'
-  | 'running'
+  'acknowledged' | 'failed' | 'rejected' | 'released' | 'timeout' | 'returned' | 'removed' | 'running'
 
 /** A client that has published, consumed or removed a message. */
 export interface TimelineClient {
@@ -50,6 +46,7 @@ export interface TimelineClient {
 }
 
 export interface AttemptRow {
+  readonly attempt: number
   /** Absent if the node does not know the consumer. */
   readonly consumer?: TimelineClient
   readonly startedMs: number
@@ -76,12 +73,15 @@ export interface MessageRow {
   readonly sequence: number
   readonly matchedBy: TimelineMatch
   readonly topic: string
+  readonly exchange?: string
   readonly wallMs: number
   /** Absent if the node does not know the publisher. */
   readonly publisher?: TimelineClient
   readonly streams: readonly string[]
   /** In the order in which the stays began. */
   readonly copies: readonly CopyRow[]
+  /** Set if copies or early attempts are left out, since the answer would be too large. */
+  readonly isPartial?: true
 }
 
 /** A time of which the journal has no events, or finds the messages only by their message ids. */

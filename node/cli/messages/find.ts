@@ -1,6 +1,8 @@
 /** `meshmq find`: shows the queues that have a message, and the consumers that hold it. */
 import type { Command } from 'commander'
 import type { MessageCopy, MessageWhereabouts } from '../../../client/index.ts'
+import { clientText } from '../../../client/timeline-text.ts'
+import { MeshError } from '../../../wire/errors.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 import { oneLine } from '../io/terminal-text.ts'
@@ -17,17 +19,19 @@ export function addFindCommand(program: Command): void {
     .command('find')
     .description('show which queues have a message, and which consumers hold it')
     .argument('<id>', 'id of the message, as publishers and consumers get it')
-    .option('--json', 'print a JSON object: state, topic, timestamp, copies')
+    .option('--json', 'print a JSON object: state, topic, timestamp, publisher, copies')
     .addHelpText('after', example('meshmq find qm2x9k4c-0-40960-17'))
   addSessionOptions(find).action(showMessage)
 }
 
 async function showMessage(id: string, { json, ...options }: SessionOptions & { readonly json?: boolean }) {
-  const found = await withClient(options, (client) => client.find(id))
+  const found = await withClient(options, (client) => client.find(id)).catch(pointToTimeline)
   if (json) return printJson(found)
-  const { state, topic, timestamp, copies }: MessageWhereabouts = found
-  if (topic !== undefined) await printLine(`published on '${topic}' at ${timestamp!.toISOString()}`)
-  if (state !== 'queued') return printLine(nowhere[state])
+  const { state, topic, timestamp, publisher, copies }: MessageWhereabouts = found
+  const by = publisher === undefined ? '' : ` by ${oneLine(clientText(publisher))}`
+  if (topic !== undefined) await printLine(`published on '${topic}' at ${timestamp!.toISOString()}${by}`)
+  if (state === 'unpublished') return printLine(nowhere[state])
+  if (state !== 'queued') return printLine(`${nowhere[state]}\n'meshmq timeline ${id}' shows what has happened to it`)
   const rows = copies.map((copy) => [
     copy.queue,
     copy.state,
@@ -36,6 +40,11 @@ async function showMessage(id: string, { json, ...options }: SessionOptions & { 
     about(copy),
   ])
   await printTable(['QUEUE', 'STATE', 'ATTEMPT', 'UNTIL', 'ABOUT'], rows, ['UNTIL'])
+}
+
+function pointToTimeline(error: unknown): never {
+  if (!(error instanceof MeshError && error.code === 'Validation')) throw error
+  throw new MeshError('Validation', `${error.message}; 'meshmq timeline' also takes a correlation id, dedup id or key`)
 }
 
 function about({ state, client, node, since, isDeadLetter, deadLetters }: MessageCopy): string {

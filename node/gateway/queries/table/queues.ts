@@ -14,8 +14,9 @@ import { HELD_MESSAGES_MAX, readHeld } from '../held-messages.ts'
 import { listMessages, unreadOf } from '../list.ts'
 import { locateMessages, withProcessingJob } from '../locate.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from '../peek.ts'
-import { filteredListing, type Permission, type QueryPermissions } from '../permissions.ts'
+import { filteredListing, needs, type Permission, type QueryPermissions } from '../permissions.ts'
 import { isPaged, listOf, queueRows } from '../sized-answers.ts'
+import { readTimeline, withPublisher } from '../timeline.ts'
 import { findUnread, withStreams } from '../unread/find.ts'
 import { listUnread } from '../unread/scan.ts'
 import type { Parsed, QueryContext, QueryTable } from './row.ts'
@@ -170,8 +171,9 @@ export const queueQueries = {
       if (query.message === undefined) throw new MeshError('Protocol', "there is no query 'find'")
       const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => permissions.seesCopy(copy)
       const seesQueue = (queue: string) => permissions.seesQueue(queue)
-      if (query.unread) return await findUnread(context, query, seesQueue)
-      const found = withStreams(machine, await findMessage(machine, bodies, query.message, clock, isVisible), seesQueue)
+      if (query.unread) return await withPublisher(await findUnread(context, query, seesQueue), query.message, context)
+      const inQueues = await findMessage(machine, bodies, query.message, clock, isVisible)
+      const found = await withPublisher(withStreams(machine, inQueues, seesQueue), query.message, context)
       const { customer } = permissions
       if (customer === undefined) return found
       const copies = found.copies.map((copy) =>
@@ -184,6 +186,14 @@ export const queueQueries = {
       const { isKnown: _, ...rest } = found
       return { ...rest, copies }
     },
+  },
+  timeline: {
+    parse: { message: strict.message },
+    permission: needs('read'),
+    audit: 'none',
+    isLarge: true,
+    isSerial: true,
+    answer: readTimeline,
   },
   job: {
     parse: { max: count, message: strict.message, messages: strict.messages, waitMs: count, isRepeated: flag },

@@ -52,6 +52,10 @@ export const sdkCalls: Calls = {
     [queue],
     ({ sdk }, { object }) => sdk.schedule(object, { everyMs: HOUR_MS }, { queue: object, body: 1 }),
   ],
+  timeline: [
+    [queue, ({ sdk }, { object }) => sdk.queue(object).send(1, { key: object })],
+    async ({ sdk }, { object }) => listed(await sdk.timeline(object), object),
+  ],
   'queue.consume': [[queue], ({ sdk }, { object }) => closed(sdk.queue(object).consume(() => {}))],
   'queue.receive': [[queue], ({ sdk }, { object }) => sdk.queue(object).receive({ max: 1, waitMs: 0 })],
   ...Object.fromEntries(
