@@ -61,6 +61,8 @@ type MessageId = Pick<QueuedMessage, 'session' | 'sequence'>
 
 /** The state of one call on single messages, such as `queue.get` or `queue.remove`. */
 export class SingleMessageCall {
+  /** If set, the call sees only the copies that pass this test. A command skips a copy that has changed since then. */
+  only: ((copy: QueuedMessage) => boolean) | undefined
   readonly #queue: string
   readonly #session: Session
   readonly #timeoutMs: number
@@ -286,8 +288,9 @@ export class SingleMessageCall {
   async #search(fields: Fields, isOneEnough: boolean): Promise<MessagePage> {
     const messages: QueuedMessage[] = []
     for (let after: string | undefined; ;) {
-      const page = await this.#query('locate', { ...fields, ...defined({ after }) })
-      messages.push(...page.messages)
+      // A node reads the errors of dead letters only together with their bodies.
+      const page = await this.#query('locate', { ...fields, ...defined({ after, withBodies: this.only && true }) })
+      messages.push(...page.messages.filter(this.only ?? Boolean))
       after = page.next
       this.#processing = messages.length === 0 ? page.processing : undefined
       if (after === undefined || (isOneEnough && messages.length > 0)) return { ...page, messages }

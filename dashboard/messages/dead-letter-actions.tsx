@@ -51,12 +51,20 @@ export function DeadLetterActions({ choice, subject = '', about, isProtected, on
   const redrive = async () => {
     const moved = await runSteps(await redriveSteps(client, choice), 'redriven').finally(onEnd)
     const missing = moved < total && (await missingText(client, [...origins]).catch(() => ''))
-    const rest =
-      moved < total ? ` ${missing || `The other ${count(total - moved)} were gone, or are not yours to redrive.`}` : ''
+    const rest = moved < total ? ` ${missing || restText(total - moved, ', or are not yours to redrive')}` : ''
     return `${counted(moved, 'message')} redriven.${rest}`
   }
-  const remove = async () =>
-    `${counted(await runSteps(deletionSteps(client, choice), 'deleted').finally(onEnd), 'message')} deleted.`
+  const restText = (left: number, more = '') =>
+    `The other ${count(left)} were gone${'letters' in choice ? ' or have another error now' : ''}${more}.`
+  const remove = async () => {
+    let kept = 0
+    const deleted = await runSteps(await deletionSteps(client, choice, () => kept++), 'deleted').finally(onEnd)
+    const left = 'letters' in choice ? total - deleted - kept : 0
+    const parents = `${counted(kept, 'parent')} kept, since other jobs of the flow would be deleted too. Remove deletes a parent with its descendants.`
+    return [`${counted(deleted, 'message')} deleted.`, kept > 0 && parents, left > 0 && restText(left)]
+      .filter(Boolean)
+      .join(' ')
+  }
   const mayDelete =
     [...holders].every((each) => may('configure', each)) || [...origins].every((each) => may('configure', each))
   return (
@@ -127,8 +135,8 @@ async function redriveSteps(client: Client, choice: Choice): Promise<Step[]> {
   })
 }
 
-function deletionSteps(client: Client, choice: Choice): Step[] {
-  if ('letters' in choice) return stepsToDelete(client, choice.letters)
+async function deletionSteps(client: Client, choice: Choice, onKept: () => void): Promise<Step[]> {
+  if ('letters' in choice) return await stepsToDelete(client, choice.letters, onKept)
   return choice.groups.map(
     ({ deadLetterQueue, queue: origin, reason }) =>
       () =>

@@ -1,9 +1,10 @@
 /** Counts the dead letters that match a search by their errors, and offers to redrive all with one error. */
 
 import { useMemo, useState } from 'preact/hooks'
-import type { Client, DeadLetter } from '../../client/browser.ts'
-import { type DeadLetterRef, deadLetterRefOf, errorTextOf } from '../../client/chosen-dead-letters.ts'
-import { groupsOf } from '../../wire/collections/groups-of.ts'
+import type { Client } from '../../client/browser.ts'
+import { type DeadLetterRef, deadLetterRefOf } from '../../client/chosen-dead-letters.ts'
+import { groupByError } from '../../wire/model/management/error-groups.ts'
+import { truncate } from '../../wire/values/truncate.ts'
 import { clock, count, counted } from '../format.ts'
 import { type Column, Table } from '../parts/list.tsx'
 import { ONCE, usePoll } from '../poll.ts'
@@ -26,26 +27,37 @@ const columns: readonly Column[] = [
 ]
 
 interface Count {
-  readonly matches: readonly (DeadLetterRef & { readonly error: string })[]
+  readonly matches: readonly DeadLetterRef[]
   readonly read: number
   readonly isComplete: boolean
+  /** The number of dead letters in all sources. Undefined if some were not read. */
+  readonly found?: number | undefined
+}
+
+interface DeadLetterErrorsProps extends Omit<DeadLetterViewProps, 'revision'> {
+  /** The number of dead letters that the sources have now. */
+  readonly total: number
 }
 
 /** Give the component a new Preact `key` when the search or the filter changes. */
-export function DeadLetterErrors({ sources, search, actions }: Omit<DeadLetterViewProps, 'revision'>) {
+export function DeadLetterErrors({ sources, search, actions, total }: DeadLetterErrorsProps) {
   const client = useClient()
   // A count downloads the messages, and during an incident they always change. So it is repeated only on request.
   const [request, setRequest] = useState({ turn: 0, readsAll: false })
   const load = async (signal: AbortSignal) => ({
     request,
     at: new Date(),
+    total,
     ...(await countMatches(client, sources, search, request.readsAll, signal)),
   })
   // The list of messages shows the errors, since it reads the same queues.
   const { value, error } = usePoll(load, ONCE, `${request.turn}`)
-  const groups = useMemo(() => byError(value?.matches ?? []), [value])
+  const groups = useMemo(() => groupByError(value?.matches ?? []), [value])
   if (value === undefined) return error === undefined ? <p class="quiet">Counting…</p> : null
   const { matches, read, isComplete, at } = value
+  // After an action, the count may be newer than the total with which it began, so its own result is the better basis.
+  const isOld = value.request === request && total !== (value.found ?? value.total)
+  const shown = groups.slice(0, ERRORS_SHOWN)
   const countButton = (label: string, readsAll: boolean) => (
     <button
       type="button"
@@ -66,12 +78,19 @@ export function DeadLetterErrors({ sources, search, actions }: Omit<DeadLetterVi
         {!isComplete && countButton('Count all', true)}
         {search !== '' && matches.length > 0 && actions(matches, `${count(matches.length)} found`, search)}
       </p>
+      {isOld && (
+        <p class="notice" role="status">
+          These counts are old: there {total === 1 ? 'is' : 'are'} {counted(total, 'dead letter')} now.
+        </p>
+      )}
       <Table columns={columns}>
-        {groups.slice(0, ERRORS_SHOWN).map((group) => (
-          <tr key={group[0]!.error}>
-            <td class="name">{group[0]!.error}</td>
-            <td class="number">{count(group.length)}</td>
-            <td class="number">{actions(group, '', group[0]!.error)}</td>
+        {shown.map(({ error, items }) => (
+          <tr key={error}>
+            <td class="name" title={error}>
+              {shortened(error, shown)}
+            </td>
+            <td class="number">{count(items.length)}</td>
+            <td class="number">{actions(items, '', error)}</td>
           </tr>
         ))}
       </Table>
@@ -89,30 +108,23 @@ async function countMatches(
   readsAll: boolean,
   signal: AbortSignal,
 ): Promise<Count> {
-  const matches: Count['matches'][number][] = []
-  let [read, bytes] = [0, 0]
-  for await (const row of readDeadLetters(client, sources, signal)) {
+  const matches: DeadLetterRef[] = []
+  let [read, bytes, found, hasSkipped] = [0, 0, 0, false]
+  for await (const row of readDeadLetters(client, sources, signal, () => (hasSkipped = true))) {
     if (!readsAll && (read === MESSAGES_MAX || bytes >= BYTES_MAX)) return { matches, read, isComplete: false }
-    const death = deathOf(row.message)
-    if (death !== undefined && isMatch(row, search)) matches.push({ ...deadLetterRefOf(row), error: errorOf(death) })
+    if (deathOf(row.message) !== undefined) {
+      found++
+      if (isMatch(row, search)) matches.push(deadLetterRefOf(row))
+    }
     bytes += sizeOf(row.message)
     read++
   }
-  return { matches, read, isComplete: true }
+  return { matches, read, isComplete: true, found: hasSkipped ? undefined : found }
 }
 
-function errorOf({ errorName, error, reason }: DeadLetter): string {
-  return errorTextOf({ errorName, error: error?.slice(0, ERROR_CHARS) }) || `(${reason}, without an error)`
-}
-
-/** The largest group first. Errors that differ only in numbers and ids are merged if they are too many to show. */
-function byError(matches: Count['matches']): Count['matches'][] {
-  const masked = (error: string) => error.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? '#' : word))
-  return groupsOf(matches, ({ error }) => masked(error))
-    .flatMap((alike) => {
-      const exact = groupsOf(alike, ({ error }) => error)
-      const error = masked(alike[0]!.error)
-      return exact.length <= ERRORS_SHOWN ? exact : [alike.map((each) => ({ ...each, error }))]
-    })
-    .sort((a, b) => b.length - a.length)
+/** Cuts a long error, unless another row would then read the same. */
+function shortened(error: string, rows: readonly { readonly error: string }[]): string {
+  const cut = truncate(error, ERROR_CHARS)
+  const kept = cut.slice(0, cut.lastIndexOf('…'))
+  return rows.some((row) => row.error !== error && row.error.startsWith(kept)) ? error : cut
 }

@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks'
 import type { LocatedDeadLetterCount } from '../../client/browser.ts'
 import type { DeadLetterRef } from '../../client/chosen-dead-letters.ts'
+import { sumOf } from '../../wire/model/management/request-counts.ts'
 import { count } from '../format.ts'
 import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { useProtection } from '../parts/protection.tsx'
@@ -93,7 +94,7 @@ export function DeadLetterList({ route, counts, origin, holder }: DeadLetterList
         </p>
       </div>
       <div key={JSON.stringify([search, changes, chosen && sources])}>
-        <DeadLetterErrors {...listed} />
+        <DeadLetterErrors {...listed} total={sumOf((chosen ? [chosen] : counts).map(({ messages }) => messages))} />
         <h2>Newest first</h2>
         <DeadLetterMessages {...listed} />
       </div>

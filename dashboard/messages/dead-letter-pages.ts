@@ -1,6 +1,6 @@
 /** Reads and searches the dead letters of several queues, newest first. */
 import type { Client, ListedMessage, ListOptions, MeshError } from '../../client/browser.ts'
-import { errorTextOf } from '../../client/chosen-dead-letters.ts'
+import { errorMatcher, errorTextOf } from '../../wire/model/management/error-groups.ts'
 import { merge } from '../merge.ts'
 import { contains, sizeOf } from './matches.ts'
 import { deathOf } from './message-list.tsx'
@@ -35,6 +35,7 @@ export function readDeadLetters(
   client: Client,
   sources: readonly Source[],
   signal?: AbortSignal,
+  onSkipped?: () => void,
 ): AsyncGenerator<DeadLetterRow, void> {
   let forbidden = 0
   async function* list({ queue, ...filter }: Source): AsyncGenerator<DeadLetterRow> {
@@ -50,6 +51,7 @@ export function readDeadLetters(
       // Skip deleted and forbidden queues, unless all are forbidden. A user may see counts without the messages.
       const { code } = error as MeshError
       if (code === 'Forbidden' ? ++forbidden === sources.length : code !== 'NotFound') throw error
+      onSkipped?.()
     }
   }
   return merge(sources.map(list), (a, b) => timeOf(b).getTime() - timeOf(a).getTime())
@@ -58,6 +60,7 @@ export function readDeadLetters(
 export function isMatch({ message }: DeadLetterRow, text: string): boolean {
   const death = deathOf(message)
   const ofDeath = death === undefined ? [] : [death.queue, death.reason, errorTextOf(death)]
+  if (death !== undefined && errorMatcher(text)(death)) return true
   return contains(message, text, [message.id, message.dedupId, message.topic, ...ofDeath])
 }
 

@@ -34,6 +34,13 @@ it('shows, redrives and deletes only the dead letters with an error', async () =
     ['--error', 'a', '--rate', '1'],
   ])
     expect((await dlq('redrive', '--yes', ...flags)).code).toBe(2)
+  expect((await dlq('ls', '--by-error')).stdout).toMatch(
+    /^MESSAGES +ERROR\n120 +RangeError: # is too large\n120 +\(rejected, without an error\)\n60 +no answer\n$/,
+  )
+  const row = 'RangeError: # is too large'
+  expect(JSON.parse((await dlq('ls', '--error', row, '--json')).stdout)).toEqual([{ error: row, messages: 120 }])
+  expect((await dlq('purge', '--error', row)).stderr).toContain(`meshmq: 120 with ${row}\n`)
+  expect((await dlq('ls', '--origin', 'other')).stdout).toBe('no dead letters\n')
   expect((await dlq('redrive', '--error', 'rangeerror', '--yes')).stdout).toBe('moved 120 messages\n')
   expect((await jobs.peek({ max: 4 })).map(({ body }) => body)).toEqual([0, 1, 5, 6])
   expect((await dlq('purge', '--error', 'no answer', '--yes')).stdout).toBe('deleted 60 dead letters\n')
@@ -50,6 +57,10 @@ it('resumes a flow whose parents and children match', async () => {
     children: [{ queue: 'b', body: 1, children: [{ queue: 'c', body: 1 }] }],
   })
   await (await client.queue('c').receive())[0]!.reject({ error: 'the payment failed' })
+  expect(await dlq('purge', '--error', 'ChildFailed', '--yes')).toMatchObject({
+    stdout: 'deleted 0 dead letters\n',
+    stderr: expect.stringContaining('2 dead letters were not deleted: other jobs of their flows'),
+  })
   expect((await dlq('redrive', '--error', 'failed', '--yes')).stdout).toBe('moved 3 messages\n')
   expect(await client.queue('a').status(id)).toMatchObject({ state: 'blocked' })
   expect(await client.deadLetterCounts()).toEqual([])

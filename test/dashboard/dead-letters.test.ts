@@ -161,8 +161,50 @@ it('The count by error is repeated only on request', async () => {
   await fail(client.queue('jobs'), 2)
   await page.getByRole('checkbox').nth(2).waitFor()
   await sees(page, 'Counted 1 message.')
+  await sees(page, 'These counts are old: there are 3 dead letters now.')
   await page.getByRole('button', { name: 'Count again' }).click()
   await page.getByRole('row', { name: /^refused 3/ }).waitFor()
+  await page.getByText('These counts are old').waitFor({ state: 'detached' })
+  await runAction(
+    page
+      .getByRole('row')
+      .filter({ has: page.getByRole('checkbox') })
+      .first(),
+    'Remove',
+  )
+  await sees(page, 'These counts are old: there are 2 dead letters now.')
+})
+
+it('The buttons of an old row spare the messages that have another error now', async () => {
+  const { client, open } = await start()
+  const jobs = client.queue('jobs')
+  await fail(jobs, 20, () => new TypeError('old'))
+  // The table stays on the page while the others are away.
+  await fail(client.queue('other'), 1)
+  const page = await open()
+  const row = page.getByRole('row', { name: /^TypeError: old 20/ })
+  await row.waitFor()
+  await jobs.redrive({ own: true })
+  for (let left = 20; left > 0; left--)
+    await (await jobs.receive({ max: 1 }))[0]!.reject({ error: left > 5 ? 'new' : new TypeError('old') })
+  expect(await runAction(row, 'Delete')).toBe('5 messages deleted. The other 15 were gone or have another error now.')
+  await page.getByRole('row', { name: /^new 15/ }).waitFor()
+})
+
+it('Errors that differ in a status or at the end of a long text have their own rows, and a cut is marked', async () => {
+  const { client, open } = await start()
+  const long = 'very '.repeat(50)
+  const rare = [`${long}old`, `${long}new`, `so ${long}`]
+  await fail(client.queue('jobs'), 53, (n) => rare[n - 50] ?? `order ${n}: answered ${n < 30 ? 503 : 402}`)
+  const errors = (await open()).getByRole('region', { name: 'Errors' })
+  for (const name of [
+    /^order #: answered 503 30/,
+    /^order #: answered 402 20/,
+    /old 1/,
+    /new 1/,
+    /^so .*… \(cut: 253 /,
+  ])
+    await errors.getByRole('row', { name }).waitFor()
 })
 
 it('A deletion that is refused for some dead letters says that it has happened in part', async () => {

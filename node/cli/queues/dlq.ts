@@ -1,13 +1,7 @@
 /** `meshmq dlq`: counts, shows, redrives and deletes dead letters, which are messages that have failed permanently. */
 
 import { type Command, Option } from 'commander'
-import {
-  type DeadLetterRef,
-  deadLetterRefOf,
-  type Step,
-  stepsToDelete,
-  stepsToRedrive,
-} from '../../../client/chosen-dead-letters.ts'
+import type { DeadLetterRef, Step } from '../../../client/chosen-dead-letters.ts'
 import type {
   Client,
   DeadLetterCount,
@@ -20,6 +14,7 @@ import type {
 import { counted } from '../../../wire/counted.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { errorLabelOf, errorMatcher } from '../../../wire/model/management/error-groups.ts'
 import { DEAD_LETTERS } from '../../../wire/model/names.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -27,7 +22,7 @@ import { example, printJson, printLine, printNote, printTable } from '../io/outp
 import { collectList, parseInteger } from '../io/parse.ts'
 import { addPrintOptions, type PrintOptions, printerOf, printStreamMessage } from '../io/print-message.ts'
 import { PEEKED_MAX } from '../messages/peek.ts'
-import { errorOption, hasError, type Source, withError } from './dlq-errors.ts'
+import { errorOption, noteErrors, printByError, type Source, withError } from './dlq-errors.ts'
 import { describeDeadLetter, errorIn, stackLines } from './message-format.ts'
 import { addMovingOptions, withProgress } from './move.ts'
 
@@ -40,6 +35,10 @@ interface DlqOptions extends SessionOptions {
 export interface Filter {
   readonly origin?: string
   readonly reason?: DeathReason
+}
+
+interface ListOptions extends DlqOptions, Filter {
+  readonly byError?: boolean
 }
 
 interface ShowOptions extends DlqOptions, Filter, PrintOptions {
@@ -59,6 +58,9 @@ interface PurgeOptions extends DlqOptions, Filter {
   readonly yes?: boolean
 }
 
+/** It imports the SDK, which a command loads only when it connects. */
+const loadChosen = () => import('../../../client/chosen-dead-letters.ts')
+
 const aboutPurge = `Without --origin and --queue it deletes only those in ${DEAD_LETTERS}.
 'meshmq message rm' deletes single ones.`
 
@@ -70,10 +72,14 @@ export function addDlqCommands(program: Command): void {
   const list = dlq
     .command('ls')
     .alias('list')
-    .description('count dead letters by the queue that they came from')
+    .description('count dead letters by the queue that they came from, or by error')
+    .option('--by-error', 'count them by error, which downloads them')
+    .addOption(errorOption().implies({ byError: true }))
     .option('--json', 'print a JSON array')
-    .addHelpText('after', example('meshmq dlq ls'))
-  addQueueOption(list).action(listDeadLetters)
+    .addHelpText('after', example('meshmq dlq ls --by-error --origin billing'))
+  addFilter(addQueueOption(list)).action((options: ListOptions) =>
+    options.byError ? listErrors(options) : listDeadLetters(options),
+  )
   const show = dlq
     .command('show')
     .description('print dead letters with their errors, without consuming them')
@@ -146,12 +152,23 @@ function queuesOf(counts: readonly LocatedDeadLetterCount[]): string[] {
   return [...new Set(counts.map(({ deadLetterQueue }) => deadLetterQueue))]
 }
 
-async function listDeadLetters({ queue, json, ...options }: DlqOptions): Promise<void> {
-  const counts = await withClient(options, (client) => countIn(client, queue))
+async function listDeadLetters({ queue, json, ...options }: ListOptions): Promise<void> {
+  const all = await withClient(options, (client) => countIn(client, queue))
+  const counts = all.filter((each) => matches(each, options))
   if (json) return printJson(counts)
   if (counts.length === 0) return printLine('no dead letters')
   const rows = counts.map((count) => [count.queue, count.reason, count.messages, count.deadLetterQueue])
   await printTable(['ORIGIN', 'REASON', 'MESSAGES', 'QUEUE'], rows)
+}
+
+async function listErrors(options: ListOptions): Promise<void> {
+  const letters: { error: string }[] = []
+  await withClient(options, async (client) => {
+    await rejectStream(client, options, (stream) => `read them with 'meshmq dlq show --queue ${stream}'`)
+    for await (const { message } of withError(client, await sourcesOf(client, options), options.error ?? ''))
+      letters.push({ error: errorLabelOf(message.deadLetters[0]!) })
+  })
+  await printByError(letters, options.json)
 }
 
 async function showDeadLetters(options: ShowOptions): Promise<void> {
@@ -215,9 +232,10 @@ function republishAdvice(stream: string): string {
 
 async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<StreamMessage[]> {
   const messages: StreamMessage[] = []
+  const hasError = errorMatcher(options.error ?? '')
   for await (const message of stream.read({ follow: false })) {
     const record = message.deadLetters?.[0]
-    if (record === undefined || !matches(record, options) || !hasError(record, options.error ?? '')) continue
+    if (record === undefined || !matches(record, options) || !hasError(record)) continue
     if (messages.push(message) === options.max) break
   }
   return messages
@@ -263,7 +281,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     }
     const queues = options.queue === undefined ? queuesOf(chosen) : [options.queue]
     const steps: Step[] = letters
-      ? await stepsToRedrive(client, letters, { to, onChildFailure })
+      ? await (await loadChosen()).stepsToRedrive(client, letters, { to, onChildFailure })
       : queues.map((queue) => (call) => client.queue(queue).redrive({ ...choice, ...call }))
     const moved = await withProgress(count, options.json, stop, async ({ onProgress, signal }) => {
       let total = 0
@@ -273,7 +291,7 @@ async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
     if (options.json) return
     if (moved < count)
       printNote(
-        `${counted(count - moved, 'message was', 'messages were')} not moved: their queue is gone, or a consumer took them`,
+        `${counted(count - moved, 'message was', 'messages were')} not moved: their queue is gone, ${takenText(letters)}`,
       )
     noteOthers(others)
   })
@@ -284,8 +302,9 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
     await rejectStream(client, options, (stream) => `shorten its retention with 'meshmq stream retention ${stream}'`)
     const { chosen, letters, count, others } = await choose(client, options, signal)
     if (!options.yes && count > 0) await confirm(`Delete ${counted(count, 'dead letter')}?`)
+    let kept = 0
     const steps: Step[] = letters
-      ? stepsToDelete(client, letters)
+      ? await (await loadChosen()).stepsToDelete(client, letters, () => kept++)
       : queuesOf(chosen).map(
           (queue) => (call) => client.queue(queue).purgeDeadLetters({ ...filterOf(options), ...call }),
         )
@@ -293,9 +312,16 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
     for (const step of steps) deleted += await step({ signal })
     if (options.json) return printJson({ deleted })
     await printLine(`deleted ${counted(deleted, 'dead letter')}`)
-    const why = 'the user may neither write to nor configure the queue that they came from, or a consumer took them'
-    if (deleted < count)
-      printNote(`${counted(count - deleted, 'dead letter was', 'dead letters were')} not deleted: ${why}`)
+    const note = (left: number, why: string) =>
+      left > 0 && printNote(`${counted(left, 'dead letter was', 'dead letters were')} not deleted: ${why}`)
+    note(
+      kept,
+      "other jobs of their flows would go with them; 'meshmq message rm' deletes a parent with its descendants",
+    )
+    note(
+      count - deleted - kept,
+      `the user may neither write to nor configure the queue that they came from, ${takenText(letters)}`,
+    )
     noteOthers(others)
   })
 }
@@ -305,16 +331,22 @@ async function purgeDeadLetters(options: PurgeOptions): Promise<void> {
  * Without `--queue` or `--origin`, only the default dead-letter queue is affected, since applications may consume the
  * other dead-letter queues themselves. With `--error`, `letters` are the matches among the chosen ones.
  */
-async function choose(client: Client, options: DlqOptions & Filter, signal: AbortSignal) {
+async function choose(client: Client, options: PurgeOptions, signal: AbortSignal) {
   const counts = (await countIn(client, options.queue, signal)).filter((each) => matches(each, options))
   const isNamed = options.queue !== undefined || options.origin !== undefined
   const chosen = counts.filter(({ deadLetterQueue }) => isNamed || deadLetterQueue === DEAD_LETTERS)
   const others = sum(counts) - sum(chosen)
   if (options.error === undefined) return { chosen, count: sum(chosen), others }
+  const { deadLetterRefOf } = await loadChosen()
   const letters: DeadLetterRef[] = []
   const sources = queuesOf(chosen).map((queue): Source => [queue, filterOf(options)])
   for await (const row of withError(client, sources, options.error, signal)) letters.push(deadLetterRefOf(row))
+  if (!options.yes) noteErrors(letters)
   return { chosen, letters, count: letters.length, others }
+}
+
+function takenText(letters: readonly DeadLetterRef[] | undefined): string {
+  return `${letters ? 'they have another error now, ' : ''}or a consumer took them`
 }
 
 function noteOthers(others: number): void {
