@@ -1,24 +1,27 @@
 /** The patterns that have responders, with their instances, and the rates, latencies and errors of their requests. */
 
-import type { RequestFigures, Service } from '../../client/browser.ts'
+import type { RequestFigures, Service, ServicePage } from '../../client/browser.ts'
 import { errorOutcomes, errorsOf } from '../../wire/model/management/request-counts.ts'
-import { count, counted, latency, rate } from '../format.ts'
+import { responderErrorText } from '../../wire/model/management/services.ts'
+import { count, counted, duration, latency, rate } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { type Column, List, listOptions, Pager, Search } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { SECOND, usePoll } from '../poll.ts'
-import { changeParams, type Route } from '../route.ts'
+import { changeParams, linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 
 const sorts = ['name', 'instances', 'rate', 'inFlight', 'errors', 'latency'] as const
 
-const LATENCY =
-  'of the time until the reply, or until the first chunk of a stream. An estimate; unknown without replies'
+/** The number of topics without a responder that are shown. */
+const TOPICS_SHOWN = 10
+
+const LATENCY = 'of the time until the reply, or until the first chunk of a stream. Within 5 %; unknown without replies'
 
 const columns: readonly Column[] = [
   { label: 'Pattern', sort: 'name' },
   { label: 'Instances', sort: 'instances', isNumber: true, isMinor: true, title: 'Connected responders' },
-  { label: 'Requests/s', sort: 'rate', isNumber: true, title: 'Ended requests, with any outcome' },
+  { label: 'Requests/s', sort: 'rate', isNumber: true, isMinor: true, title: 'Ended requests, with any outcome' },
   { label: 'In flight', sort: 'inFlight', isNumber: true, isMinor: true, title: 'Open requests and streams' },
   { label: 'p50', isNumber: true, isMinor: true, title: `The median ${LATENCY}` },
   { label: 'p99', sort: 'latency', isNumber: true, title: `The 99th percentile ${LATENCY}` },
@@ -48,9 +51,7 @@ export function Services({ route }: PageProps) {
               The figures are incomplete: requests of the clients of {value.incomplete.join(', ')} are missing.
             </p>
           )}
-          {value.withoutResponder > 0 && (
-            <p class="notice">{counted(value.withoutResponder, 'request')} found no responder in the last minute.</p>
-          )}
+          <WithoutResponder page={value} />
           {value.total > 0 && <p class="quiet">The figures cover about the last minute.</p>}
           <List route={route} columns={columns} sort={options.sort} descending={options.descending}>
             {value.services.map((service) => (
@@ -68,6 +69,27 @@ export function Services({ route }: PageProps) {
         </>
       )}
     </>
+  )
+}
+
+function WithoutResponder({ page }: { readonly page: ServicePage }) {
+  const { withoutResponder, topicsWithoutResponder: topics = [] } = page
+  if (withoutResponder === 0) return null
+  return (
+    <section class="notice" aria-label="Topics without a responder">
+      {counted(withoutResponder, 'request')} found no responder in the last minute.
+      {topics.length > 0 && ' These topics still have none:'}
+      {topics.length > 0 && (
+        <ul>
+          {topics.slice(0, TOPICS_SHOWN).map(({ topic, requests }) => (
+            <li key={topic}>
+              <strong>{topic}</strong>: {counted(requests, 'request')}
+            </li>
+          ))}
+          {topics.length > TOPICS_SHOWN && <li>and rarer ones, which a search finds</li>}
+        </ul>
+      )}
+    </section>
   )
 }
 
@@ -97,18 +119,25 @@ function ServiceRows({ service, route }: { readonly service: Service; readonly r
         <td class="number minor">{count(instanceCount)}</td>
         <Figures figures={service} />
       </tr>
+      {!(isOpen && instances.some(({ lastError }) => lastError !== undefined)) && <LastError figures={service} />}
       {isOpen &&
         instances.map((instance) => (
-          <tr class="nested">
-            <td class="name">
-              {instance.client || <span class="quiet">without a name</span>}
-              <div class="quiet">
-                {instance.user && `${instance.user} `}at {instance.node}, session {instance.session}
-              </div>
-            </td>
-            <td class="minor" />
-            <Figures figures={instance} />
-          </tr>
+          <>
+            <tr class="nested">
+              <td class="name">
+                <a href={linkTo('connections', undefined, { search: instance.session })} title="Show its connection">
+                  {instance.client || instance.address || 'without a name'}
+                </a>
+                <div class="quiet">
+                  {instance.user && `${instance.user} `}
+                  {instance.client && instance.address && `from ${instance.address} `}at {instance.node}
+                </div>
+              </td>
+              <td class="minor" />
+              <Figures figures={instance} />
+            </tr>
+            <LastError figures={instance} />
+          </>
         ))}
       {isOpen && instances.length < instanceCount && (
         <tr class="nested">
@@ -119,11 +148,25 @@ function ServiceRows({ service, route }: { readonly service: Service; readonly r
   )
 }
 
+function LastError({ figures: { lastError } }: { readonly figures: RequestFigures }) {
+  if (lastError === undefined) return null
+  return (
+    <tr class="nested">
+      <td class="name" colSpan={columns.length}>
+        <span class="bad">{responderErrorText(lastError)}</span>
+        <div class="quiet">
+          The latest error, {duration(lastError.ageMs)} ago, for {lastError.topic}
+        </div>
+      </td>
+    </tr>
+  )
+}
+
 function Figures({ figures }: { readonly figures: RequestFigures }) {
   const errors = errorsOf(figures)
   return (
     <>
-      <td class="number">{rate(figures.perSecond)}</td>
+      <td class="number minor">{rate(figures.perSecond)}</td>
       <td class="number minor">{count(figures.inFlight)}</td>
       <td class="number minor">{latency(figures.p50Ms)}</td>
       <td class="number">{latency(figures.p99Ms)}</td>
@@ -136,6 +179,11 @@ function Figures({ figures }: { readonly figures: RequestFigures }) {
               {count(figures[name])} {name}
             </div>
           ))}
+        {Boolean(figures.answeredWithError) && (
+          <div class="quiet" title="Errors with a code and data. They are answers, and no fault of the service">
+            {counted(figures.answeredWithError!, 'error answer')}
+          </div>
+        )}
       </td>
     </>
   )

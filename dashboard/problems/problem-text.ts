@@ -20,6 +20,12 @@ export interface ProblemText {
 export function describeProblems(problems: Problems, may: May): ProblemText[] {
   return [
     ...(problems.memory?.rows ?? []).map((row) => memoryText(row, may)),
+    ...(problems.topicsWithoutResponder?.rows ?? []).map(({ topic, requests }) => ({
+      badge: 'no responder',
+      name: topic,
+      href: linkTo('services', undefined, { search: topic }),
+      text: `${counted(requests, 'request')} failed in the last minute, since nobody responds to this topic.`,
+    })),
     ...problems.stalledGroups.rows.map((group) => ({
       badge: group.condition === 'paused' ? 'paused group' : 'stalled group',
       isMild: group.condition === 'paused',
@@ -68,6 +74,7 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
 /** Counts the problems that have no row, such as `3 stalled queues, 1 limit`. Empty if there are none. */
 export function omittedText(problems: Problems): string {
   const lists: Record<string, ProblemList<unknown>> = {
+    'unanswered topic': problems.topicsWithoutResponder ?? { total: 0, rows: [] },
     'stalled group': problems.stalledGroups,
     'stalled queue': problems.stalledQueues,
     'failing queue': problems.failingQueues,

@@ -50,7 +50,7 @@ export function ProblemsNow({ route }: { readonly route: Route }) {
         ))}
       </ul>
       {rows?.length === 0 && error === undefined && (
-        <p class="quiet">No problem was found in queues, groups, limits or schedules.</p>
+        <p class="quiet">No problem was found in queues, groups, services, limits or schedules.</p>
       )}
       {isEarly && (
         <p class="quiet">

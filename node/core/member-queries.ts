@@ -4,7 +4,7 @@ import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { ConnectionRow } from '../../wire/frames/queries.ts'
 import type { NodeResources, SocketDetails } from '../../wire/model/management/member.ts'
-import type { MemberRequests } from '../../wire/model/management/services.ts'
+import type { MemberRequests, TopicWithoutResponder } from '../../wire/model/management/services.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { describeIdentity } from '../auth/identity.ts'
 import { systemClock } from '../base/clock.ts'
@@ -21,6 +21,7 @@ import { FOLLOWED } from '../gateway/queries/use.ts'
 import { type MemberAnswers, type MemberQuery, queryVersions } from '../peers/member-query.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { RequestStats } from '../requests/request-stats.ts'
+import { topicsWithoutResponder } from '../requests/services.ts'
 
 /** How many times a query is sent to a member that does not answer. */
 const TRIES_MAX = 2
@@ -84,16 +85,22 @@ export class MemberQueries implements Members {
   }
 
   async #collectStatuses(): Promise<MemberStatuses> {
-    const { clock, isConnected, own, status } = this.#options
+    const { isConnected, own, status } = this.#options
     const ownStatus = status()
     const others = ownStatus.members.map(({ id }) => id).filter((id) => id !== own && isConnected(id))
     const older = others.filter((id) => !this.#knows(id, 'status'))
-    const stop = new AbortController()
-    const cancelTimer = clock.setTimer(MEMBERS_WAIT_MS, () => stop.abort())
-    const answers = await Promise.all(others.map((id) => this.ask(id, { kind: 'status' }, stop.signal)))
-    cancelTimer()
+    const answers = await this.#askBriefly(others, { kind: 'status' })
     const statuses = answers.flatMap((answer) => (answer === undefined ? [] : [JSON.parse(answer) as NodeStatus]))
     return { statuses: [ownStatus, ...statuses], older }
+  }
+
+  /** Asks several members, and waits only briefly for one that may be frozen. */
+  async #askBriefly<Query extends MemberQuery>(nodes: readonly string[], query: Query) {
+    const stop = new AbortController()
+    const cancelTimer = this.#options.clock.setTimer(MEMBERS_WAIT_MS, () => stop.abort())
+    const answers = await Promise.all(nodes.map((node) => this.ask(node, query, stop.signal)))
+    cancelTimer()
+    return answers
   }
 
   async describe(rows: readonly ConnectionRow[]): Promise<ConnectionRow[]> {
@@ -132,6 +139,16 @@ export class MemberQueries implements Members {
   async requests(text: string): Promise<Map<string, MemberRequests | undefined>> {
     const ask = async (node: string) => [node, await this.ask(node, { kind: 'requests', text })] as const
     return new Map(await Promise.all(this.#members.map(ask)))
+  }
+
+  async topicsWithoutResponder(): Promise<TopicWithoutResponder[]> {
+    const reports = await this.#askBriefly(this.#members, { kind: 'requests', text: '', withoutListeners: true })
+    return topicsWithoutResponder(reports, this.#options.replica.machine)
+  }
+
+  async addresses(node: string, sessions: readonly number[]): Promise<(string | undefined)[]> {
+    const [details = []] = await this.#askBriefly([node], { kind: 'describe', sessions })
+    return details.map(({ address }) => address)
   }
 
   /** Resolves with undefined if the member does not answer. */
@@ -214,7 +231,7 @@ export class MemberQueries implements Members {
       case 'followed':
         return query.streams.filter((stream) => gateway.reads.streams.followers.has(stream))
       case 'requests':
-        return await this.#options.requestStats.recent(query.text)
+        return await this.#options.requestStats.recent(query.text, query.withoutListeners)
       case 'redisClients':
         return this.#listRedisClients?.(query.user) ?? ''
       case 'scriptDigest':

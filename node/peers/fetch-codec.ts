@@ -160,7 +160,8 @@ function readMemberQuery(value: unknown): MemberQuery {
   if (kind === 'describe') return { kind, sessions: list(sessions).map(count) }
   if (kind === 'followed') return { kind, streams: list(streams).map(count) }
   if (kind === 'search' && typeof text === 'string') return { kind, text, ...(withNames === true && { withNames }) }
-  if (kind === 'requests' && typeof text === 'string') return { kind, text }
+  if (kind === 'requests' && typeof text === 'string')
+    return { kind, text, ...(fields.withoutListeners === true && { withoutListeners: true }) }
   if (kind === 'prepare' && typeof operation === 'string')
     return { kind, operation, hasLogin: fields.hasLogin === true }
   if (kind === 'poll' && typeof ticket === 'number') return { kind, ticket }

@@ -7,8 +7,8 @@ export type MemberQuery =
   | management.MemberQuery
   /** Asks which of these streams the member's clients follow without a group. */
   | { readonly kind: 'followed'; readonly streams: readonly number[] }
-  /** Asks for the recent requests to the patterns that contain the text. */
-  | { readonly kind: 'requests'; readonly text: string }
+  /** Asks for the recent requests to the patterns and topics that contain the text. */
+  | { readonly kind: 'requests'; readonly text: string; readonly withoutListeners?: boolean }
   /** Asks for the member's status. */
   | { readonly kind: 'status' }
   /**

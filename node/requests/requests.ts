@@ -57,6 +57,7 @@ import { type ReplySender, Responders } from './responders.ts'
 import { RetryQueue } from './retry-queue.ts'
 import { SessionMoves } from './session-moves.ts'
 import { ShutdownHandover } from './shutdown-handover.ts'
+import { errorOfPart } from './stream-error.ts'
 import { readTicket, writeTicket } from './stream-ticket.ts'
 import { Waiting, WaitingRequests } from './waiting-requests.ts'
 
@@ -279,7 +280,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const [ending] = feedback
     if (ending === 0) this.#credited(requester, request, waiting, nowMs)
     else {
-      waiting.end(outcomeOfEnding[ending], nowMs, ending === Ending.failed || ending === Ending.answeredWithError)
+      const outcome = ending === Ending.timedOut && waiting.wasLate(nowMs) ? Outcome.cancelled : outcomeOfEnding[ending]
+      waiting.end(outcome, nowMs, ending === Ending.failed || ending === Ending.answeredWithError)
       this.#waiting.delete(requester, request)
     }
   }
@@ -474,7 +476,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         if (this.#waiting.get(requester, request) !== waiting || this.#tryResponder(requester, request, waiting)) return
         if (this.#mayWait(waiting)) return this.#retries.hold(requester, request, waiting)
         const error = waiting.isAddressed ? 'the responder is gone' : `nobody responds to '${waiting.topic}'`
-        this.stats.withoutResponder++
+        this.stats.countWithoutResponder(waiting.isAddressed ? undefined : waiting.topic)
         this.#finish({ requester, request, nonce: 0, message: null, code: 'NoResponders', error })
       },
       // Without a quorum it is unknown whether another responder exists. If none is known, the request times out.
@@ -526,6 +528,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const nowMs = this.#options.clock.now()
     if (reply.isPart) return this.#passPart(reply, waiting, nowMs)
     if (reply.message !== null && this.#options.gateway.session(requester)?.hasRoomForReplies === false) {
+      // The requester is too slow, and not the responder.
+      waiting.end(Outcome.cancelled, nowMs)
       return this.#lost(
         requester,
         request,
@@ -533,6 +537,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       )
     }
     if (!reply.unseen) {
+      if (reply.code === 'Remote') waiting.threw(reply.error ?? '', reply.thrown ?? {}, nowMs)
       waiting.end(outcomeOf(reply), nowMs, reply.message === null)
       return this.#finish(reply)
     }
@@ -545,7 +550,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     record?.load.failed()
     // Neither a barrier nor the retry queue is used here, since both would add work in proportion to the overload.
     if (++waiting.declines < DECLINES_MAX && this.#tryResponder(requester, request, waiting, nowMs)) return
-    record?.count(Outcome.overloaded)
+    if (record !== undefined) waiting.countAt(record, Outcome.overloaded, nowMs)
     const error = `the responders of '${waiting.topic}' cannot answer in time`
     this.#finish({ requester, request, nonce: 0, message: null, code: 'Overloaded', error })
   }
@@ -555,6 +560,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (waiting.windowBytes === 0 || message === null) return
     if (waiting.isRebuilt) waiting.resume(this.#picker.recordOf(waiting.topic, waiting.listener, nowMs))
     else waiting.gotPart(nowMs)
+    const error = errorOfPart(message)
+    if (error !== undefined) waiting.threw(...error, nowMs)
     this.#sendPart(this.#options.gateway.session(requester), request, message, waiting)
   }
 

@@ -2,30 +2,45 @@
 
 import type { Clock } from '../../raft/index.ts'
 import type { SortedPaging } from '../../wire/frames/queries.ts'
-import {
-  addCounts,
-  errorOutcomes,
-  noRequests,
-  Outcome,
-  quantileMs,
-  sumOf,
-} from '../../wire/model/management/request-counts.ts'
-import type { MemberRequests, RequestFigures, Service, ServicePage } from '../../wire/model/management/services.ts'
+import { Latencies, rowsOfWideBuckets } from '../../wire/model/management/latencies.ts'
+import { addCounts, errorOutcomes, noRequests, Outcome, sumOf } from '../../wire/model/management/request-counts.ts'
+import type {
+  MemberRequests,
+  RequestFigures,
+  ResponderError,
+  Service,
+  ServiceInstance,
+  ServicePage,
+  TopicWithoutResponder,
+} from '../../wire/model/management/services.ts'
 import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { keyFor, searching, topKOf } from '../gateway/queries/listings.ts'
 import type { Listener, Machine } from '../machine/index.ts'
+import { mostRequested, TOPICS_REPORTED_MAX } from './request-stats.ts'
 
 const INSTANCES_MAX = 100
+
+type Reports = ReadonlyMap<string, MemberRequests | undefined>
+
+interface ServiceSources {
+  requests(text: string): Promise<Reports>
+  /** Resolves with the addresses of the sessions at this member, in their order. */
+  addresses(node: string, sessions: readonly number[]): Promise<readonly (string | undefined)[]>
+}
 
 /** The sums of what the members report about one responder or one pattern. */
 class Sums {
   readonly #counts = noRequests()
+  readonly #latencies = new Latencies()
+  #lastError: ResponderError | undefined
   inFlight = 0
   perSecond = 0
 
-  add({ counts, inFlight }: MemberRequests['listeners'][number], seconds: number): void {
+  add({ counts, inFlight, latencies, lastError }: MemberRequests['listeners'][number], seconds: number): void {
     addCounts(this.#counts, counts)
+    this.#latencies.addRows(latencies ?? rowsOfWideBuckets(counts.buckets))
+    if (lastError !== undefined && lastError.ageMs <= (this.#lastError ?? lastError).ageMs) this.#lastError = lastError
     this.inFlight += inFlight
     this.perSecond += sumOf(counts.outcomes) / seconds
   }
@@ -35,14 +50,18 @@ class Sums {
   }
 
   get p99Ms(): number | undefined {
-    return quantileMs(this.#counts, 0.99)
+    return this.#latencies.quantileMs(0.99)
   }
 
   get figures(): RequestFigures {
     const { inFlight, perSecond, p99Ms } = this
     const outcomes = Object.entries(Outcome).map(([name, i]) => [name, this.#counts.outcomes[i]])
-    const latencies = p99Ms !== undefined && { p50Ms: quantileMs(this.#counts, 0.5), p99Ms }
-    return { inFlight, perSecond, ...Object.fromEntries(outcomes), ...latencies }
+    const latencies = p99Ms !== undefined && { p50Ms: this.#latencies.quantileMs(0.5), p99Ms }
+    const errors = {
+      answeredWithError: this.#counts.errorAnswers,
+      ...(this.#lastError && { lastError: this.#lastError }),
+    }
+    return { inFlight, perSecond, ...Object.fromEntries(outcomes), ...latencies, ...errors }
   }
 }
 
@@ -67,7 +86,7 @@ const sortKeys: Readonly<Record<string, (group: Group) => number>> = {
 export async function listServices(
   query: SortedPaging,
   machine: Machine,
-  members: { requests(text: string): Promise<ReadonlyMap<string, MemberRequests | undefined>> },
+  members: ServiceSources,
   clock: Clock,
 ): Promise<ServicePage> {
   const keyOf = keyFor(sortKeys, query.sort ?? 'name')
@@ -102,8 +121,43 @@ export async function listServices(
   })
   return {
     total: selection.total,
-    services,
+    services: await withAddresses(services, reports, members),
+    topicsWithoutResponder: topicsWithoutResponder(reports.values(), machine).slice(0, TOPICS_REPORTED_MAX),
     withoutResponder: sumOf([...reports.values()].map((report) => report?.withoutResponder ?? 0)),
     incomplete: [...reports].flatMap(([node, report]) => (report?.isComplete ? [] : [node])),
   }
+}
+
+/** The topics that have no responder now either, the most requested first. */
+export function topicsWithoutResponder(
+  reports: Iterable<MemberRequests | undefined>,
+  { sessions }: Machine,
+): TopicWithoutResponder[] {
+  return mostRequested([...reports].flatMap((report) => report?.topics ?? []))
+    .filter(([topic]) => sessions.listeners(topic).length === 0)
+    .map(([topic, requests]) => ({ topic, requests }))
+}
+
+/** Asks only the members that have just answered, so that a silent one is not awaited twice. */
+async function withAddresses(
+  services: readonly Service[],
+  reports: Reports,
+  members: ServiceSources,
+): Promise<Service[]> {
+  const addresses = new Map<number, string | undefined>()
+  const byNode = Map.groupBy(
+    services.flatMap(({ instances }) => instances),
+    ({ node }) => node,
+  )
+  const ask = async ([node, instances]: [string, ServiceInstance[]]) => {
+    if (reports.get(node) === undefined) return
+    const sessions = [...new Set(instances.map(({ session }) => session))]
+    for (const [i, address] of (await members.addresses(node, sessions)).entries()) addresses.set(sessions[i]!, address)
+  }
+  await Promise.all([...byNode].map(ask))
+  const withAddress = (instance: ServiceInstance): ServiceInstance => {
+    const address = addresses.get(instance.session)
+    return address === undefined ? instance : { ...instance, address }
+  }
+  return services.map((service) => ({ ...service, instances: service.instances.map(withAddress) }))
 }

@@ -3,6 +3,7 @@
  * and for the node.
  */
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
+import { type ErrorDetails, isAnswer, STREAM_SILENCE_MS } from '../../wire/frames/requests.ts'
 import { Outcome } from '../../wire/model/management/request-counts.ts'
 import { addTo } from '../base/memory-budget.ts'
 import type { Attachment } from '../machine/index.ts'
@@ -137,16 +138,41 @@ export class Waiting {
     this.#hasParts = true
     const record = this.#record
     if (record === undefined) return
-    record.load.answered(nowMs - this.#sentMs, nowMs, true)
     record.load.streams++
+    if (record.stalls.hasStalledSince(this.#sentMs, nowMs)) return record.load.drop()
+    record.load.answered(nowMs - this.#sentMs, nowMs, true)
     record.time(nowMs - this.#sentMs)
   }
 
+  /** Keeps the error of the handler as its responder's latest one, unless it is an answer. */
+  threw(text: string, details: ErrorDetails, nowMs: number): void {
+    if (!isAnswer(details)) this.#record?.threw(this.topic, text, details, nowMs)
+  }
+
+  /**
+   * Whether the requester has given up before the responder had half of its time. The request was then late at this
+   * node, as when the node's machine was paused, and gets the old requests only when TCP sends them again.
+   */
+  wasLate(nowMs: number): boolean {
+    return !this.#hasParts && nowMs - this.#sentMs < (this.expiresMs - this.#sentMs) / 2
+  }
+
+  /** Counts the outcome, or a cancellation if a stall of this node may have caused it. Returns what it has counted. */
+  countAt(record: ResponderRecord, outcome: Outcome, nowMs: number): Outcome {
+    const isReply = outcome === Outcome.answered || outcome === Outcome.failed
+    // A stream may have outlasted a stall long ago.
+    const sinceMs = this.#hasParts ? Math.max(this.#sentMs, nowMs - STREAM_SILENCE_MS) : this.#sentMs
+    const counted = !isReply && record.stalls.mayHaveHarmed(sinceMs, nowMs) ? Outcome.cancelled : outcome
+    record.count(counted)
+    return counted
+  }
+
   /** Takes the request off the load of its responder, and counts its outcome there. Further calls do nothing. */
-  end(outcome: Outcome, nowMs: number, isError = false): void {
+  end(ending: Outcome, nowMs: number, isError = false): void {
     const record = this.#takeRecord()
     if (record === undefined) return
-    record.count(outcome)
+    const outcome = this.countAt(record, ending, nowMs)
+    if (isError && outcome === Outcome.answered) record.countErrorAnswer()
     const tookMs = nowMs - this.#sentMs
     const isFailure = outcome !== Outcome.answered && outcome !== Outcome.cancelled
     if (this.#hasParts) {
@@ -155,6 +181,8 @@ export class Waiting {
       if (isFailure) record.load.failed()
       return
     }
+    // The time of this node's stall is no latency of the responder.
+    if (record.stalls.hasStalledSince(this.#sentMs, nowMs)) return record.load.drop()
     if (outcome === Outcome.answered || outcome === Outcome.failed) record.time(tookMs)
     if (outcome !== Outcome.answered) record.load.unanswered(isFailure, tookMs, nowMs)
     else if (isError) record.load.answeredWithError(tookMs, nowMs)

@@ -139,13 +139,18 @@ it('services lists more than a page, sorts and searches, and says what it does n
   for (const body of [1, 1, 0]) await client.request('price', body).catch(() => {})
   await client.request('nobody', 0).catch(() => {})
   const { stdout, stderr } = await run('services --sort errors')
-  expect(stdout).toMatch(/^PATTERN.*\nprice +1 +[\d.]+ +0 +[\d.]+ms +[\d.]+ms +1 failed\nidle.0 +1 +0 +0 +- +- +0\n/)
+  expect(stdout).toMatch(
+    /^PATTERN.*\nprice +1 +[\d.]+ +0 +[\d.]+ms +[\d.]+ms +1 failed +0 +no\nidle.0 +1 +0 +0 +- +- +0 +0 +-\n/,
+  )
   expect(stdout.trim().split('\n')).toHaveLength(503)
-  expect(stderr).toBe('meshmq: requests without a responder in about the last minute: 1\n')
+  expect(stderr).toBe(
+    'meshmq: requests without a responder in about the last minute: 1\n' +
+      "meshmq: nobody responds to 'nobody': 1 request\n",
+  )
   await three.stopNode('n3')
   expect(await run('services --search PRI --instances --sort in-flight')).toEqual({
     code: 0,
-    stdout: expect.stringMatching(/^PATTERN.*\nprice +shop +- +n1 +\d+ .* 1 failed\n$/),
+    stdout: expect.stringMatching(/^PATTERN.*\nprice +shop +- +n1 +\d+ .* 1 failed +0 +127\.0\.0\.1:\d+ +no\n$/),
     stderr: expect.stringContaining('incomplete: requests of the clients of n3 are missing'),
   })
   const json = await run('services --search price --json')

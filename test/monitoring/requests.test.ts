@@ -11,7 +11,9 @@ const patient = { timeoutMs: 3_600_000 }
 /** The samples of a node, by their series without `meshmq_`. */
 async function scrape(mesh: LoopbackMesh, node = 'n1'): Promise<Record<string, number>> {
   const text = await (await get(mesh.url(node), '/metrics')).text()
-  return Object.fromEntries([...text.matchAll(/^meshmq_(re(?:quest|sponder).*) (\S+)$/gm)].map(([, k, v]) => [k, +v!]))
+  return Object.fromEntries(
+    [...text.matchAll(/^meshmq_(re(?:quest|sponder|cent_request).*) (\S+)$/gm)].map(([, k, v]) => [k, +v!]),
+  )
 }
 
 const total = (pattern: string, outcome: string) => `requests_total{pattern="${pattern}",outcome="${outcome}"}`
@@ -62,6 +64,8 @@ it('each outcome of a request is counted under the pattern of its responder', as
   expect(countsOf('stream')).toEqual([1, 1, 0, 0, 0, 0])
   expect(samples).toMatchObject({
     requests_without_responder_total: 1,
+    'recent_requests_without_responder{topic="nobody"}': 1,
+    'requests_answered_with_error_total{pattern="a.*"}': 1,
     'requests_in_flight{pattern="a.*"}': 0,
     'request_duration_seconds_count{pattern="a.*"}': 3,
     'request_duration_seconds_count{pattern="stream"}': 2,
@@ -97,6 +101,13 @@ it('three nodes count each request once, and admin.services names a member whose
   const { admin } = await mesh.client('n1')
   const service = (answered: number) => ({ pattern: 'price', answered, instances: [{ node: 'n2', answered }] })
   expect(await admin.services()).toMatchObject({ incomplete: [], services: [service(7)] })
+  const far = await mesh.client('n2', { logger: false })
+  await far.respond('rate', () => Promise.reject(new TypeError('no')))
+  for (const topic of ['rate', 'nobody']) await endOf(far.request(topic, 0, patient))
+  expect((await admin.services({ search: 'rate' })).services[0]!.instances).toMatchObject([
+    { address: expect.stringMatching(/^127\.0\.0\.1:\d+$/), lastError: { name: 'TypeError', message: 'no' } },
+  ])
+  expect((await admin.problems()).topicsWithoutResponder!.rows).toEqual([{ topic: 'nobody', requests: 1 }])
   await mesh.stopNode('n3')
-  expect(await admin.services()).toMatchObject({ incomplete: ['n3'], services: [service(3)] })
+  expect(await admin.services({ search: 'price' })).toMatchObject({ incomplete: ['n3'], services: [service(3)] })
 })

@@ -32,7 +32,7 @@ const memberQueries: OneOfEach<MemberQuery, 'kind'> = {
   scriptDigest: { clusterId: 'c1', index: 2 ** 45 },
   close: { session: 4096, epoch: 4097 },
   followed: { streams: [3, 5] },
-  requests: { text: 'price' },
+  requests: { text: 'price', withoutListeners: true },
   prepare: { operation: '{"what":"upgrade"}', hasLogin: true },
   poll: { ticket: 2 ** 50 },
 }

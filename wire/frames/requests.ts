@@ -147,5 +147,8 @@ export type RepliedItem =
 /** How a stream goes on after a part: it continues (false), is complete (true), or its handler has thrown. */
 export type StreamEnd = boolean | readonly [error: string, details: ErrorDetails]
 
-/** Consecutive chunks of a stream, from number `first` on. It is one encoded row, which nodes read only for a customer. */
+/**
+ * Consecutive chunks of a stream, from number `first` on. It is one encoded row, which nodes read only for a customer, or
+ * if it has an error.
+ */
 export type StreamPart = readonly [first: number, round: number, end: StreamEnd, ...chunks: Uint8Array[]]

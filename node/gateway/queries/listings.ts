@@ -16,6 +16,7 @@ import type {
 import type { BullmqQueue } from '../../../wire/model/management/bullmq.ts'
 import type { NodeResources } from '../../../wire/model/management/member.ts'
 import { searching } from '../../../wire/model/management/search.ts'
+import type { TopicWithoutResponder } from '../../../wire/model/management/services.ts'
 import { userNameOf } from '../../../wire/model/permissions/principal.ts'
 import { inSlices, runInTimeSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueView, SessionInfo } from '../../machine/index.ts'
@@ -53,6 +54,8 @@ export interface Members {
   search(text: string): Promise<ReadonlySet<number>>
   /** Finds one of the streams that a client follows without a group, or may follow at a member that does not answer. */
   followed(streams: readonly number[]): Promise<{ readonly stream: number; readonly use: string } | undefined>
+  /** The topics that the members' clients have requested in vain, and that still have no responder. */
+  topicsWithoutResponder(): Promise<TopicWithoutResponder[]>
   /** Closes the session's connection. Rejects with MeshError NotFound, Timeout or Unsupported. */
   close(session: number): Promise<void>
 }
@@ -264,7 +267,8 @@ export class Listings {
     await inSlices(clock, attachedSessions(replica.machine), (info) => {
       const { session, name: client, user, attachment, consumers, listeners, unsettled } = info
       const { node } = attachment!
-      if (!found.has(session) && !fits(client) && !fits(user) && !fits(node)) return
+      const isFound = found.has(session) || String(session) === query.search
+      if (!isFound && !fits(client) && !fits(user) && !fits(node)) return
       const row = { session, client, user: userNameOf(user), node, consumers, listeners, unsettled }
       if (query.throttled || (sort === 'client' && REDIS_SESSION.test(client))) toDescribe.push(row)
       else offer(row)

@@ -3,6 +3,7 @@ import { counted } from '../../counted.ts'
 import type { BullmqQueue } from './bullmq.ts'
 import type { GroupSummary } from './groups.ts'
 import type { MemoryShare } from './memory.ts'
+import type { TopicWithoutResponder } from './services.ts'
 
 /** By default, a queue or group is stalled after this long with a backlog and no progress. */
 export const STALLED_MS = 60_000
@@ -115,6 +116,8 @@ export interface Problems {
   readonly schedules: ProblemList<FailingSchedule>
   /** Redis scripts that keep failing at a limit, by the number of failures. */
   readonly scripts: ProblemList<FailingScript>
+  /** Topics that are requested and have no responder, by the number of requests. Absent at a node of the previous release. */
+  readonly topicsWithoutResponder?: ProblemList<TopicWithoutResponder>
   /** During a memory alarm: the users, by their share of the memory. Absent otherwise. */
   readonly memory?: ProblemList<MemoryShare>
   /** For how long the node has watched the progress of queues and groups, milliseconds. No `stalledMs` exceeds it. */

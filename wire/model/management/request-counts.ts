@@ -4,7 +4,7 @@
 export const Outcome = { answered: 0, failed: 1, timeout: 2, overloaded: 3, lost: 4, cancelled: 5 } as const
 export type Outcome = (typeof Outcome)[keyof typeof Outcome]
 
-/** The outcomes that count as errors of a service. A cancellation is the caller's choice. */
+/** The outcomes that count as errors of a service. A cancellation is the caller's choice, or its node's fault. */
 export const errorOutcomes = ['failed', 'timeout', 'overloaded', 'lost'] as const
 
 export function errorsOf(figures: Readonly<Record<(typeof errorOutcomes)[number], number>>): number {
@@ -20,6 +20,8 @@ export interface RequestCounts {
   readonly outcomes: number[]
   readonly buckets: number[]
   sumMs: number
+  /** The answered requests whose answer was an error with a `code` and `data`. The previous release reports none. */
+  errorAnswers?: number
 }
 
 /** The requests of one node's clients since its start, and the responders that are connected to it. */
@@ -32,11 +34,13 @@ export interface RequestMetrics {
     readonly responders: number
   }[]
   readonly withoutResponder: number
+  /** The topics with the most such requests in about the last minute. */
+  readonly topicsWithoutResponder: readonly (readonly [topic: string, requests: number])[]
 }
 
 export function noRequests(): RequestCounts {
   const buckets = new Array<number>(LATENCY_BOUNDS_MS.length + 1).fill(0)
-  return { outcomes: Object.values(Outcome).map(() => 0), buckets, sumMs: 0 }
+  return { outcomes: Object.values(Outcome).map(() => 0), buckets, sumMs: 0, errorAnswers: 0 }
 }
 
 export function addLatency(counts: RequestCounts, ms: number): void {
@@ -49,22 +53,10 @@ export function addCounts(sum: RequestCounts, more: RequestCounts): RequestCount
   for (const [i, count] of more.outcomes.entries()) sum.outcomes[i]! += count
   for (const [i, count] of more.buckets.entries()) sum.buckets[i]! += count
   sum.sumMs += more.sumMs
+  sum.errorAnswers = (sum.errorAnswers ?? 0) + (more.errorAnswers ?? 0)
   return sum
 }
 
 export function sumOf(numbers: readonly number[]): number {
   return numbers.reduce((sum, each) => sum + each, 0)
-}
-
-/** Estimates a quantile of the latencies by interpolation within its bucket. Undefined if there are none. */
-export function quantileMs({ buckets }: RequestCounts, quantile: number): number | undefined {
-  let rank = quantile * sumOf(buckets)
-  for (const [i, count] of buckets.entries()) {
-    if (count > 0 && rank <= count) {
-      const low = LATENCY_BOUNDS_MS[i - 1] ?? 0
-      return low + (((LATENCY_BOUNDS_MS[i] ?? low) - low) * rank) / count
-    }
-    rank -= count
-  }
-  return undefined
 }

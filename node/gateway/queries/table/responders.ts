@@ -1,5 +1,6 @@
 /** The queries about responders. */
 
+import type { RequestFigures } from '../../../../wire/model/management/services.ts'
 import { checkPattern } from '../../../../wire/model/name-checks.ts'
 import { sortedPaging } from '../../query-fields.ts'
 import { needs } from '../permissions.ts'
@@ -24,6 +25,16 @@ export const responderQueries = {
     audit: 'none',
     isLarge: true,
     isSerial: true,
-    answer: (query, { node }) => node.services.page(query),
+    async answer(query, { node, session }) {
+      const page = await node.services.page(query)
+      // An error may quote a request, so `observe` is not enough to read it.
+      const visible = <Figures extends RequestFigures>(figures: Figures) => {
+        const { lastError, ...others } = figures
+        const topic = lastError?.topic
+        return topic === undefined || session.may('publish', topic) || session.may('respond', topic) ? figures : others
+      }
+      const services = page.services.map((each) => ({ ...visible(each), instances: each.instances.map(visible) }))
+      return { ...page, services }
+    },
   },
 } satisfies Partial<QueryTable>
