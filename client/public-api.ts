@@ -64,10 +64,12 @@ export type {
 export type { RedisElement, RedisKey, RedisKeyContent, RedisKeyPage } from '../wire/model/management/redis-keys.ts'
 export type {
   RequestFigures,
+  ResponderError,
   ResponderInfo,
   Service,
   ServiceInstance,
   ServicePage,
+  TopicWithoutResponder,
 } from '../wire/model/management/services.ts'
 export type { AccessKey } from '../wire/model/permissions/credentials.ts'
 export { encodeWord } from '../wire/model/permissions/principal.ts'

@@ -6,6 +6,7 @@ import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
 import { count, flag, readTask, sortedPaging, strict } from '../../query-fields.ts'
 import { findProblems } from '../health/problems.ts'
+import { pageSizeOf } from '../listings.ts'
 import { anyone, needs } from '../permissions.ts'
 import type { QueryTable } from './row.ts'
 
@@ -53,9 +54,11 @@ export const clusterQueries = {
     permission: needs('observe'),
     audit: 'none',
     isSerial: true,
-    answer(query, { machine, listings, session, clock, wallNow }) {
+    async answer(query, { machine, listings, node, session, clock, wallNow }) {
       const mayRead = (name: string) => session.may('read', name)
-      return runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow(), mayRead))
+      const topics = await node.members.topicsWithoutResponder()
+      const found = await runInTimeSlices(clock, findProblems(machine, listings.progress, query, wallNow(), mayRead))
+      return { ...found, topicsWithoutResponder: { total: topics.length, rows: topics.slice(0, pageSizeOf(query)) } }
     },
   },
   limits: {
