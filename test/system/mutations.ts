@@ -31,8 +31,8 @@ const router: readonly Mutation[] = [
   ]),
   mutate('forget node commands when the leader changes', 'node commands are held until they take effect', [
     'node/replica/router.ts',
-    '    for (const { frame, backoff } of this.#commands.values()) {\n      backoff.reset()\n',
-    '    this.#commands.clear()\n    for (const { frame, backoff } of this.#commands.values()) {\n      backoff.reset()\n',
+    '    resend(false)\n',
+    '    this.#commands.clear()\n',
   ]),
 ]
 
