@@ -2,6 +2,8 @@
  * Tracks the client's pending queries. Each gets one answer, or fails at its deadline. Queries change nothing in the
  * cluster, so those without an answer are sent again on each new attachment.
  *
+ * Only a page of a stream can announce a further answer to its query. That answer is not waited for after a reconnect.
+ *
  * A query of a burst waits in the backlog. It is either sent while it has time left for its answer, or refused.
  */
 
@@ -17,6 +19,7 @@ import {
   type QueryRequest,
 } from '../../wire/frames/queries.ts'
 import { encodeSessionFrame } from '../../wire/frames/session.ts'
+import type { StreamPage } from '../../wire/model/stream.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { rejectWithCaller } from '../base/caller-stack.ts'
 import type { Clock } from '../base/clock.ts'
@@ -56,16 +59,24 @@ export interface QueriesContext {
   problem(isPaced: boolean): Pick<MeshError, 'code' | 'message'>
 }
 
+/** `next` is set if the page has `pushesNext`. It resolves with undefined if the next page does not come, for any reason. */
+export interface PushedPage extends StreamPage {
+  next?: Promise<PushedPage | undefined> | undefined
+}
+
 interface Waiting {
   readonly query: Query
-  readonly deadlineMs: number
+  readonly timeoutMs: number
+  deadlineMs: number
   /** The last moment at which the query may be sent from the backlog. */
   readonly sendByMs: number
   isSent: boolean
   isInBacklog: boolean
   /** Stops watching the signal. */
   readonly unwatch: (() => void) | undefined
-  readonly resolve: (value: never) => void
+  resolve: (value: never) => void
+  /** True once the query has had an answer with `pushesNext`. */
+  isContinued?: true
 }
 
 export class Queries {
@@ -116,7 +127,16 @@ export class Queries {
     this.#deadlines.add(deadlineMs)
     const unwatch = signal && onAbort(signal, () => this.#reject(id, aborted(signal, 'not-applied')))
     return new Promise((resolve) => {
-      this.#waiting.set(id, { query, deadlineMs, sendByMs, isSent: false, isInBacklog: false, unwatch, resolve })
+      this.#waiting.set(id, {
+        query,
+        timeoutMs,
+        deadlineMs,
+        sendByMs,
+        isSent: false,
+        isInBacklog: false,
+        unwatch,
+        resolve,
+      })
     })
   }
 
@@ -230,14 +250,24 @@ export class Queries {
     this.#refused.clear()
     while (this.#backlog.size > 0) this.#leaveBacklog(this.#backlog.shift()!)
     this.#progress.sent = 0
+    for (const { query, isContinued } of this.#waiting.values()) if (isContinued) this.answered({ id: query.id })
     this.#unsent = Array.from(this.#waiting.values(), ({ query }) => query)
   }
 
   answered({ id, code, message, value }: Answer): void {
-    if (code === undefined) this.#take(id)?.resolve(value as never)
+    const waiting = (value as PushedPage | undefined)?.pushesNext && this.#waiting.get(id)
+    if (waiting) this.#continue(waiting, value as PushedPage)
+    else if (code === undefined) this.#take(id)?.resolve(value as never)
     else if (code === 'Protocol' && message?.startsWith('there is no query '))
       this.#reject(id, new MeshError('Unsupported', `${message} in the release of this node: upgrade the node`))
     else this.#reject(id, meshErrorOf(code, message))
+  }
+
+  #continue(waiting: Waiting, page: PushedPage): void {
+    waiting.resolve(page as never)
+    page.next = new Promise<PushedPage>((resolve) => (waiting.resolve = resolve)).catch(() => undefined)
+    waiting.isContinued = true
+    waiting.deadlineMs = this.#context.clock.now() + waiting.timeoutMs
   }
 
   failAll(error: MeshError): void {

@@ -5,12 +5,11 @@ import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/del
 import type { QueryAnswer, QueryKind, QueryRequest } from '../../wire/frames/queries.ts'
 import type { Coverage, LinkRecord } from '../../wire/model/links/link.ts'
 import { endOfLog, TERMS_KEPT_MAX, type TermSpan } from '../../wire/model/links/term-history.ts'
-import { endsOf, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
+import { endsOf, offsetsAfter, type StreamCursor, type StreamInfo, type StreamPage } from '../../wire/model/stream.ts'
 import { Client } from '../client.ts'
 import type { Session } from '../session.ts'
 import { startOffsets } from '../stream/page-source.ts'
 import type { Start } from '../stream/read-options.ts'
-import { offsetsAfter } from '../stream/stream-message.ts'
 
 /** How long a read of messages may wait for the node to catch up, or to download them from the bucket. */
 const SEARCH_WAIT_MS = 2_000

@@ -1,10 +1,11 @@
 /**
  * Reads a link's next page of messages. If source messages are missing, the link stops until an operator skips them.
  */
+
 import type { MeshError } from '../../wire/errors.ts'
 import type { LinkRecord } from '../../wire/model/links/link.ts'
 import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
-import { offsetsAfter } from '../stream/stream-message.ts'
+import { offsetsAfter } from '../../wire/model/stream.ts'
 import { gapOf } from './checks.ts'
 import { distance, type EndState, type LinkEnd } from './link-end.ts'
 

@@ -3,12 +3,14 @@
  * new record in one transaction, on the condition that the record is unchanged. No position is kept between rounds, so
  * after any error or unknown outcome the next round simply begins.
  */
+
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { LINK_HEARTBEAT_MS, LINKS_STORE, type LinkRecord } from '../../wire/model/links/link.ts'
 import { turnOf } from '../../wire/model/links/marker.ts'
 import { endOfLog, includesPoint, isForgotten, type LogPoint } from '../../wire/model/links/term-history.ts'
 import type { StreamPage } from '../../wire/model/stream.ts'
+import { offsetsAfter } from '../../wire/model/stream.ts'
 import { LinkRecords } from '../admin/links.ts'
 import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
@@ -19,7 +21,6 @@ import type { SessionContext } from '../publish/session-context.ts'
 import { storeWrite } from '../publish/stream-writes.ts'
 import type { Start } from '../stream/read-options.ts'
 import type { StoreEntry } from '../stream/store.ts'
-import { offsetsAfter } from '../stream/stream-message.ts'
 import { ArrivedMessages, originOf } from './arrived-messages.ts'
 import {
   checkDeletedAhead,

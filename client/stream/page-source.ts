@@ -1,4 +1,4 @@
-/** Fetches a stream reader's messages, one page per query, from the node to which the client is connected. */
+/** Fetches a stream reader's messages, page by page, from the node to which the client is connected. */
 
 import { counted } from '../../wire/counted.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -15,6 +15,7 @@ import {
 import type { Settings } from '../base/connect-options.ts'
 import { defined } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
+import type { PushedPage } from '../connection/queries.ts'
 import type { Session } from '../session.ts'
 import type { ReadSettings, Start } from './read-options.ts'
 
@@ -63,6 +64,8 @@ export class PageSource {
    * unread chunks, with the oldest on top.
    */
   readonly #keyEnds: number[] = []
+  /** The next page, if the node has announced that it will send it without a query. */
+  #pushed: PushedPage['next']
   #isOffloaded = false
   #pageBytes: number | undefined = FIRST_PAGE_BYTES
   /**
@@ -170,8 +173,17 @@ export class PageSource {
     }
   }
 
-  async #fetch(
-    { identity, ends, snapshotAt, deletionsFrom, idPrefix }: Opening,
+  async #fetch(opening: Opening, offsets: readonly number[], keyEnd?: number): Promise<StreamPage> {
+    const page: PushedPage = (this.#pushed && (await this.#pushed)) ?? (await this.#ask(opening, offsets, keyEnd))
+    this.#pushed = page.next
+    // A message that the program keeps refers to its page, and must not keep the later pages in memory.
+    page.next = undefined
+    if (this.#session.settles.idPrefix === opening.idPrefix) return page
+    throw new MeshError('Precondition', `the stream '${this.#name}' is now that of another cluster`)
+  }
+
+  #ask(
+    { identity, ends, snapshotAt, deletionsFrom }: Opening,
     offsets: readonly number[],
     keyEnd?: number,
   ): Promise<StreamPage> {
@@ -183,14 +195,12 @@ export class PageSource {
     const bytesMax = this.#pageBytes
     this.#pageBytes = bytesMax && bytesMax * PAGE_GROWTH <= GROWING_BYTES_MAX ? bytesMax * PAGE_GROWTH : undefined
     const optional = defined({ ends, snapshotAt, deletionsFrom, key, prefix, keyEnd, bytesMax })
-    const cursor = { identity, offsets, waitMs, ...optional }
-    const page = await this.#query('readStream', { cursor }, extraMs).catch((error: MeshError) => {
+    const cursor = { identity, offsets, waitMs, acceptsPushes: follow && !bytesMax, ...optional }
+    return this.#query('readStream', { cursor }, extraMs).catch((error: MeshError) => {
       // The node may be so far behind that it does not know the stream yet, so repeat the read as a linearizable one.
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error
       return this.#query('readStream', { cursor, consistent: true }, extraMs)
     })
-    if (this.#session.settles.idPrefix === idPrefix) return page
-    throw new MeshError('Precondition', `the stream '${this.#name}' is now that of another cluster`)
   }
 
   /**

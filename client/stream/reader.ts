@@ -1,6 +1,8 @@
 /** Reads a stream page by page. The next page is fetched while the program handles the current one. */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { OffsetRange } from '../../wire/model/stream.ts'
+import { offsetsAfter } from '../../wire/model/stream.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
@@ -10,7 +12,7 @@ import type { Session } from '../session.ts'
 import { type Opening, PageSource, type ReaderPage } from './page-source.ts'
 import { formatPosition } from './position.ts'
 import type { ReadSettings } from './read-options.ts'
-import { messagesOf, offsetsAfter, type StreamMessage } from './stream-message.ts'
+import { messagesOf, type StreamMessage } from './stream-message.ts'
 
 /**
  * The messages of a stream, for a `for await` loop. Leaving the loop ends the reader. It continues on another node when

@@ -2,7 +2,7 @@
 
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { KafkaFields } from '../../wire/message/kafka-properties.ts'
-import type { StreamPage } from '../../wire/model/stream.ts'
+import { offsetsAfter, type StreamPage } from '../../wire/model/stream.ts'
 import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { LazyContent } from '../message/lazy-content.ts'
@@ -92,12 +92,6 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
     const { partition, offset, key, deleted } = this
     return { partition, offset, ...(key !== undefined && { key }), ...(deleted && { deleted }) }
   }
-}
-
-export function offsetsAfter({ offsets, ranges }: Pick<StreamPage, 'offsets' | 'ranges'>): number[] {
-  const after = [...offsets]
-  for (const [partition, offset, count] of ranges) after[partition] = offset + count
-  return after
 }
 
 export function messagesOf(

@@ -1,8 +1,9 @@
 /** Reads the records of a stream forwards or backwards from any offsets, with the partitions merged by time. */
+
 import type { Client, StreamMessage } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
-import { messagesOf, offsetsAfter } from '../../client/stream/stream-message.ts'
-import { endsOf, type StreamInfo } from '../../wire/model/stream.ts'
+import { messagesOf } from '../../client/stream/stream-message.ts'
+import { endsOf, offsetsAfter, type StreamInfo } from '../../wire/model/stream.ts'
 import { merge } from '../merge.ts'
 
 /** The first reads of all partitions together cover about this many offsets. Each further read covers twice as many. */

@@ -95,6 +95,7 @@ export function readCursor(value: unknown): StreamCursor {
     ...(isList(deletionsFrom) && { deletionsFrom }),
     ...(isCount(bytesMax) && bytesMax > 0 && { bytesMax }),
     ...(fields.keepsTombstones === true && { keepsTombstones: true }),
+    ...(fields.acceptsPushes === true && { acceptsPushes: true }),
   }
 }
 

@@ -42,6 +42,11 @@ export class QueryScheduler {
     return true
   }
 
+  /** Ends an admitted query that was answered without `ready`. */
+  release(): void {
+    this.#open--
+  }
+
   ready(answer: Answering): void {
     this.#ready.push(answer)
     this.#schedule()

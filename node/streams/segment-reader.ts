@@ -16,6 +16,11 @@ import type { PlannedRead, Urgency } from './remote-pages.ts'
 const POSITIONS_MAX = 1_024
 /** When a binary search of a segment hits a damaged page, it reads this many pages at a time to find an intact one. */
 const PROBE_PAGES_MAX = 64
+/**
+ * A search for an offset estimates its first pages from the offsets around them. With records of similar sizes, it then
+ * reads two or three pages and not a dozen.
+ */
+const ESTIMATES_MAX = 5
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** The factor by which a read exceeds the expected size of its records, since their sizes vary. */
@@ -120,7 +125,7 @@ export class SegmentReader {
   ): Promise<SegmentRead> {
     const known = position && (await this.#readFrom(segment, position, offset, bytesMax, countMax))
     if (known !== undefined) return known
-    const { page, nextOffset, isFinal } = await this.#search(segment, (each) => each.offset <= offset)
+    const { page, nextOffset, isFinal } = await this.#search(segment, (each) => each.offset <= offset, offset)
     const read =
       page === undefined
         ? undefined
@@ -219,14 +224,15 @@ export class SegmentReader {
 
   /**
    * Finds the last page for which `fits` is true, by a binary search that skips damaged pages. `fits` must be true up
-   * to some page, and false for all later pages.
+   * to some page, and false for all later pages. A search for an offset also passes that as `sought`.
    */
-  async #search(segment: StreamSegment, fits: (page: SegmentPage) => boolean): Promise<Found> {
+  async #search(segment: StreamSegment, fits: (page: SegmentPage) => boolean, sought?: number): Promise<Found> {
     let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next, isFinal: true }
     const narrowing = this.#pages.narrow?.(segment, fits)
     const narrowed = narrowing && (await narrowing)
+    let estimates = sought === undefined || narrowed !== undefined ? 0 : ESTIMATES_MAX
     for (let [low, high] = narrowed ?? [0, segment.pages]; low < high;) {
-      const middle = (low + high) >> 1
+      const middle = estimates-- > 0 ? estimatedPage(sought!, found, low, high) : (low + high) >> 1
       const { probe, isFinal } = await this.#firstIntact(segment, middle, high)
       // A search is narrowed only if the segment has no lost pages, so an operator must have accepted a loss since
       // then. The lost pages may extend beyond the narrowed range, and the search could not find where they end. So
@@ -264,6 +270,12 @@ export class SegmentReader {
 function wholeRecords(bytesMax: number, recordBytes: number): number {
   const count = Math.max(1, Math.floor(bytesMax / recordBytes))
   return count > SMALL_RECORDS_MIN ? bytesMax : SIZE_ALLOWANCE * count * recordBytes
+}
+
+/** The page from `low` to `high` (exclusive) that would have the offset if all records had the same size. */
+function estimatedPage(sought: number, { page = 0, offset, nextOffset }: Found, low: number, high: number): number {
+  const share = (sought - offset) / Math.max(1, nextOffset - offset)
+  return Math.max(low, Math.min(high - 1, page + Math.floor(share * (high - page))))
 }
 
 function pagesFor(bytes: number): number {

@@ -1,9 +1,10 @@
 /** The pages that the sealer writes, and what the reader finds in them. */
 import { createHash } from 'node:crypto'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { PAGE_BYTES, RECORD_HEADER_BYTES, type StreamSegment } from '../../node/machine/index.ts'
 import { MessageReader } from '../../node/replica/body-reader.ts'
 import { PAYLOAD_BYTES } from '../../node/streams/page.ts'
+import { PageStore } from '../../node/streams/page-store.ts'
 import { exchangeDestination } from '../../wire/model/destination.ts'
 import { fc, runs } from '../support/property.ts'
 import { bodyOf, type Read, Replicas } from './support/replicas.ts'
@@ -147,6 +148,22 @@ it('A reader of large records reads each page about once', async () => {
   const [segment] = world.machine.streams.segments()
   expect(await node!.read(segment!, segment!.first, 190_000)).toHaveLength(segment!.next)
   expect(readBytes / (segment!.pages * PAGE_BYTES)).toBeLessThan(1.3)
+})
+
+it('The search for an offset takes a few reads, however many pages the segment has', async () => {
+  const world = new Replicas({ segmentBytes: 4 << 20 })
+  world.publishEach(Array.from({ length: 2_000 }, (_, i) => 1_000 + 100 * (i % 5)))
+  await world.sealed()
+  const [segment] = world.machine.streams.segments()
+  const reads = vi.spyOn(PageStore.prototype, 'read')
+  onTestFinished(() => reads.mockRestore())
+  const offsets = Array.from({ length: 50 }, (_, i) => (i * 997) % segment!.next)
+  for (const offset of offsets) {
+    const read = await world.run(() => world.nodes[0]!.segments.reader.read(segment!, offset, 1, 1))
+    expect(read).toMatchObject({ ranges: [{ offset }] })
+  }
+  expect(segment!.pages).toBeGreaterThan(256)
+  expect(reads.mock.calls.length / offsets.length).toBeLessThan(5)
 })
 
 // Nodes of different releases repair each other's files, so any change of these bytes needs a new machine version.

@@ -271,6 +271,8 @@ export interface StreamCursor {
   readonly keepsTombstones?: boolean
   /** Asks for a smaller page than the node's largest. The node may exceed it by one stored batch of messages. */
   readonly bytesMax?: number
+  /** Allows the node to send the following pages without being asked (`StreamPage.pushesNext`). */
+  readonly acceptsPushes?: boolean
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }
@@ -298,6 +300,17 @@ export interface StreamPage {
    * message without bytes means that its key was deleted.
    */
   readonly isAtEnd?: boolean
+  /**
+   * Another answer to the same query follows, as if the reader had asked again from the end of this page. That answer may
+   * be an error, or announce a further one.
+   */
+  readonly pushesNext?: boolean
+}
+
+export function offsetsAfter({ offsets, ranges }: Pick<StreamPage, 'offsets' | 'ranges'>): number[] {
+  const after = [...offsets]
+  for (const [partition, offset, count] of ranges) after[partition] = offset + count
+  return after
 }
 
 export interface SharedMessages {

@@ -56,7 +56,7 @@ export function createHandler(host: AdapterHost<RedisOptions>): ProtocolHandler 
     stopping: stop.signal,
     statistics: new Statistics(),
     keyEvents: new KeyEvents(host.redis),
-    waiters: new Waiters(host.redis),
+    waiters: new Waiters(host.redis, host.sendBudget.writes),
     locks: new KeyLocks(),
     longAttempts: new LongAttempts(host.redis, systemClock),
     sharedPipelines: new SharedPipelines(host.redis, host.isAttached, backgroundClock),

@@ -12,10 +12,14 @@ import { isLongPoll, type Query } from '../../../wire/frames/queries.ts'
 import { CLIENT_FRAME_BYTES_MAX, encodeSessionFrame } from '../../../wire/frames/session.ts'
 import type { StreamCursor } from '../../../wire/model/stream.ts'
 import { Access } from '../../auth/access.ts'
+import { inTurn } from '../../base/in-turn.ts'
+import { SendBudget } from '../../base/send-budget.ts'
+import type { WriteScheduler } from '../../base/write-scheduler.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
 import { PartitionReader } from '../reads/partition-reader.ts'
+import { SharedPolls } from '../reads/shared-polls.ts'
 import { StreamReads } from '../reads/stream-reads.ts'
 import { RedisGateway } from '../redis/gateway.ts'
 import { auditOf } from './audit.ts'
@@ -29,6 +33,9 @@ import { SerialReads } from './serial-reads.ts'
 import { ANSWER_BYTES_MAX, tooLong } from './sized-answers.ts'
 import { EncodedAnswer, type Parsed, type QueriesNode, type QueryContext, type QueryServices } from './table/row.ts'
 import { type ParsedQuery, parse, rowOf } from './table/table.ts'
+
+/** An adapter's work to convert and encode one message of a stream, as a number of bytes for the `WriteScheduler`. */
+const CONVERSION_BYTES = 1024
 
 /** `isLarge` tells whether the answer may exceed `ANSWER_BYTES_MAX`. */
 interface Reply {
@@ -47,6 +54,7 @@ export class Queries implements QueryHandler {
   /** Caches the query context of each session, since a client may send very many queries, such as one for each job. */
   readonly #contexts = new WeakMap<ClientSession, QueryContext>()
   readonly #serial: SerialReads
+  readonly #writes: WriteScheduler
 
   constructor(
     replica: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
@@ -55,12 +63,14 @@ export class Queries implements QueryHandler {
     node: QueriesNode,
     clock: Clock,
     access = new Access([]),
+    sendBudget = new SendBudget(clock),
   ) {
     const { machine } = replica
     const sources = { replica, bodies, segments: () => node.segments.reader, clock }
     this.#replica = replica
+    this.#writes = sendBudget.writes
     this.#serial = new SerialReads(machine, clock)
-    this.partitions = new PartitionReader(sources)
+    this.partitions = new PartitionReader(sources, sendBudget.writes)
     this.streams = new StreamReads(sources, this.partitions)
     this.redis = new RedisGateway(sources, this.partitions)
     const source = { machine, bodies, partitions: this.partitions, clock }
@@ -71,6 +81,7 @@ export class Queries implements QueryHandler {
       access,
       listings,
       streams: this.streams,
+      polls: new SharedPolls({ clock, machine, streams: this.streams, sendBudget }),
       groups: new GroupQueries(source, listings.progress),
       jobReads: new JobReads(machine, bodies, clock),
       jobWaits: this.jobs,
@@ -130,8 +141,12 @@ export class Queries implements QueryHandler {
       if (!scheduler.take()) throw tooManyQueries()
       this.streams.whenReadable(name, cursor, (unseen) => {
         const reading = this.#serial.run(session, () => {
-          check()
-          return this.streams.read(name, unseen)
+          return inTurn(this.#writes, () => {
+            check()
+            const page = this.streams.read(name, unseen)
+            this.#writes.spend(CONVERSION_BYTES * this.streams.unreadInPage(name, unseen))
+            return page
+          })
         })
         const ready = (messages: CursorPage['messages']) =>
           scheduler.ready(() => {

@@ -11,7 +11,9 @@ import type { PartitionMessage, PartitionPage, PartitionRead } from '../../../wi
 import { rowBytes } from '../../../wire/frames/split.ts'
 import { noSuchStreamText, type OffsetRange } from '../../../wire/model/stream.ts'
 import type { LogRange } from '../../../wire/redis/results.ts'
+import { inTurn } from '../../base/in-turn.ts'
 import { nextTurn, runInSlices, TimeSlice } from '../../base/time-slice.ts'
+import { STEP_BYTES, WriteScheduler } from '../../base/write-scheduler.ts'
 import {
   decodedBytesOf,
   isInSpans,
@@ -30,7 +32,6 @@ import { isSkippedWhole, readDecoded } from '../../streams/decoded-read.ts'
 import { PartitionWatch, type StreamListener } from '../../streams/partition-watch.ts'
 import type { StoredRange } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
-import { MESSAGE_BYTES, READ_BYTES, ReadTurns } from './read-turns.ts'
 import { residentMessageOf, valueTooLargeError } from './resident-values.ts'
 
 /** The most bytes and messages in one answer to a read of a stream. A larger message gets an answer of its own. */
@@ -51,8 +52,6 @@ const SPARSE_FACTOR = 32
 const RANGES_PER_READ = 1_024
 /** The delay before a failed read from the bucket is retried. It applies to readers that do not wait for downloads. */
 const BUCKET_RETRY_MS = 500
-/** Pinned messages are read without the name of their stream, so these reads take their turns as one stream. */
-const PINNED = ''
 const NO_BYTES = new Uint8Array(0)
 
 export interface PartitionReaderOptions {
@@ -84,16 +83,16 @@ export interface AcceptedLoss {
 }
 
 export class PartitionReader {
-  readonly turns: ReadTurns
+  readonly #writes: WriteScheduler
   readonly #options: PartitionReaderOptions
   /** The pending reads of log entries from disk or from a peer, by log index, so that repeated queries share them. */
   readonly #entries = new Map<number, Promise<Entry | undefined>>()
   readonly #watch = new PartitionWatch(() => this.#options.replica.machine.streams)
   #messageReader: MessageReader | undefined
 
-  constructor(options: PartitionReaderOptions) {
+  constructor(options: PartitionReaderOptions, writes = new WriteScheduler(options.clock)) {
     this.#options = options
-    this.turns = new ReadTurns(options.clock)
+    this.#writes = writes
   }
 
   /**
@@ -153,13 +152,11 @@ export class PartitionReader {
     bytesMax = PAGE_BYTES_MAX,
     codecs?: readonly number[],
   ): Promise<PartitionPage & Pick<Bodies, 'record'> & { readonly plan: Made }> {
-    const turn = this.turns.wait(stream)
-    if (turn !== undefined) await turn
-    this.turns.spend(READ_BYTES)
-    const plan = makePlan()
-    const { missing, isLost, ...page } = await (plan.sealed
-      ? this.#sealed(plan.sealed, bytesMax, codecs)
-      : this.#logged(stream, plan.ranges, codecs, bytesMax))
+    let plan!: Made
+    const { missing, isLost, ...page } = await inTurn(this.#writes, () => {
+      plan = makePlan()
+      return plan.sealed ? this.#sealed(plan.sealed, bytesMax, codecs) : this.#logged(plan.ranges, codecs, bytesMax)
+    })
     if (page.ranges.length > 0 || missing === undefined) return { ...page, plan }
     // The first message was not where the plan said. It may have been sealed or removed during the read, so plan again,
     // and retry if the new plan begins elsewhere.
@@ -187,9 +184,7 @@ export class PartitionReader {
     const messages: Uint8Array[] = []
     const left = ranges.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
     for (let first = 0; first < left.length;) {
-      const turn = this.turns.wait(PINNED)
-      if (turn !== undefined) await turn
-      const page = await this.#logged(PINNED, left.slice(first, first + RANGES_PER_READ))
+      const page = await inTurn(this.#writes, () => this.#logged(left.slice(first, first + RANGES_PER_READ)))
       if (page.isLost)
         throw new MeshError('OffsetGone', 'a message is lost permanently: its log entry is damaged on every node')
       if (page.messages.length === 0 && !(this.#entries.has(left[first]!.index) && mayWait?.()))
@@ -323,7 +318,6 @@ export class PartitionReader {
 
   /** Reads stream messages from the Raft log, up to the first missing one. A tombstone becomes an empty message. */
   async #logged(
-    stream: string,
     planned: readonly PlannedRange[],
     codecs?: readonly number[],
     bytesMax = PAGE_BYTES_MAX,
@@ -346,14 +340,13 @@ export class PartitionReader {
       let entry = needsEntry ? this.#options.bodies.get(index) : undefined
       if (needsEntry && entry === undefined) {
         entry = await this.#entryAt(index)
-        // All readers that have waited for the entry get it at the same time.
-        await this.turns.wait(stream)
+        await this.#resume(Math.min(bytesMax, entry?.data.length ?? 0))
       }
       const batch = entry && reader.readStoredBatch(entry, position)
       if (batch?.records === count && accepts(codecs, batch.message)) {
         bytes += pageBytesOf(batch)
         if (bytes > bytesMax && messages.length > 0) break
-        this.turns.spend(MESSAGE_BYTES + batch.message.length)
+        this.#writes.spend(STEP_BYTES + batch.message.length)
         messages.push(withoutSparseView(batch, entry!, 1))
         addRange(ranges, partition, offset, count)
         continue
@@ -363,7 +356,7 @@ export class PartitionReader {
       // pages in a row.
       if (batch !== undefined && slice?.isOver !== false) {
         await nextTurn(this.#options.clock)
-        await this.turns.wait(stream)
+        await this.#resume(batch.message.length + count * STEP_BYTES)
         slice = new TimeSlice(this.#options.clock)
       }
       for (let i = 0; i < count; i++) {
@@ -372,12 +365,17 @@ export class PartitionReader {
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)
         if (bytes > bytesMax && messages.length > 0) return { messages, ranges }
-        this.turns.spend(MESSAGE_BYTES + message.message.length)
+        this.#writes.spend(STEP_BYTES + message.message.length)
         messages.push(entry === undefined || batch !== undefined ? message : withoutSparseView(message, entry, count))
         addRange(ranges, partition, offset + i, 1)
       }
     }
     return { messages, ranges }
+  }
+
+  /** Many reads may have waited for the same event. They go on in turns, by an estimate of their remaining work. */
+  #resume(bytes: number): Promise<void> {
+    return inTurn(this.#writes, () => this.#writes.spend(bytes))
   }
 
   /**

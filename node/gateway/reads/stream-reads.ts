@@ -3,13 +3,8 @@
  * has no replicated state: it long-polls its own node for the messages from an offset on.
  */
 
-import { releaseBuffer } from '../../../wire/collections/buffer-pool.ts'
-import type { ByteParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { FrameKind } from '../../../wire/frame.ts'
-import { encodeDeliverFrame } from '../../../wire/frames/deliver.ts'
 import type { CursorPage, PartitionPage } from '../../../wire/frames/partition-page.ts'
-import { encodeSessionFrame } from '../../../wire/frames/session.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import {
   notAStoreText,
@@ -18,12 +13,9 @@ import {
   type StoredValue,
   type StreamCursor,
   type StreamInfo,
-  type StreamPage,
 } from '../../../wire/model/stream.ts'
-import { encodeEndingWith } from '../../../wire/values/msgpack.ts'
 import { within } from '../../base/clock.ts'
 import type { CompactedRow, Machine, ReadPlan, StoreView } from '../../machine/index.ts'
-import { isCopiedWhenSent } from '../../net/frame-socket.ts'
 import { prefetchPartitions } from '../../streams/prefetch.ts'
 import { KeyCounts } from './compacted/key-counts.ts'
 import { CompactedReads } from './compacted/reads.ts'
@@ -151,6 +143,23 @@ export class StreamReads {
     const writes = streams.writtenKeys(name)
     if (writes === undefined || writes.isStore || streams.cleaning(name, 0) !== undefined) return undefined
     return (streams.lastOffsetOf(name, key) ?? -1) < from ? Math.max(from, writes.end) : undefined
+  }
+
+  /** Whether the reader follows the stream, and its next messages are in memory, if it has any. */
+  isLive(name: string, cursor: StreamCursor): boolean {
+    if ((cursor.ends ?? cursor.keyEnd) !== undefined) return false
+    const plan = this.#machine.streams.planRead(name, cursor, 1, 1)
+    if (plan === undefined || plan.sealed !== undefined) return false
+    // The read of a compacted stream's snapshot may wait for a scan.
+    if (plan.cleaned !== undefined && cursor.snapshotAt !== undefined) return false
+    return plan.ranges.every(({ index }) => index === 0 || this.#options.bodies.get(index) !== undefined)
+  }
+
+  /** The most messages that the reader's next page can have. */
+  unreadInPage(name: string, { offsets }: StreamCursor): number {
+    const partitions = this.#machine.streams.partitionsOf(name)?.partitions ?? []
+    const unread = partitions.reduce((sum, { stable }, i) => sum + Math.max(0, stable - (offsets[i] ?? 0)), 0)
+    return Math.min(unread, PAGE_MESSAGES_MAX)
   }
 
   async read(name: string, cursor: StreamCursor): Promise<CursorPage> {
@@ -286,24 +295,6 @@ function bytesMaxOf({ bytesMax = PAGE_BYTES_MAX }: StreamCursor): number {
 
 function gapAt(offsets: readonly number[], gap: OffsetRange): CursorPage {
   return { offsets, ranges: [], messages: [], gap }
-}
-
-/**
- * Encodes the answer to the SDK's query `readStream`, without copying the messages. Its value is a `StreamPage`, which
- * has the messages as one deliver frame.
- */
-export function encodePageAnswer(
-  id: number,
-  { messages, buffer: _, isLossAccepted: __, ...page }: CursorPage,
-): ByteParts {
-  if (messages.length === 0) return [encodeSessionFrame(FrameKind.answer, { id, value: page })]
-  const value: StreamPage = { ...page, messages: new Uint8Array(0) }
-  return [Uint8Array.of(FrameKind.answer), ...encodeEndingWith({ id, value }, encodeDeliverFrame(0, 0, 0, messages))]
-}
-
-/** Lets the page's buffer be reused, unless the socket still refers to it. Call it when the answer has been sent. */
-export function releasePage({ messages, buffer }: CursorPage): void {
-  if (buffer !== undefined && messages.every(({ message }) => isCopiedWhenSent(message))) releaseBuffer(buffer)
 }
 
 function incomplete(name: string): MeshError {

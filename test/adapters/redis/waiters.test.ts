@@ -3,6 +3,8 @@ import { setImmediate } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { Blocked, POP, Waiters } from '../../../node/adapters/redis/execution/waiters.ts'
 import type { SessionView } from '../../../node/adapters/shared/session-view.ts'
+import { systemClock } from '../../../node/base/clock.ts'
+import { WriteScheduler } from '../../../node/base/write-scheduler.ts'
 
 const view = { may: () => true, whyUnusable: () => undefined, describeKey: () => undefined } as unknown as SessionView
 
@@ -13,7 +15,7 @@ async function blockedOnOneKey(competition: string | undefined) {
     notify = onChange
     return () => {}
   }
-  const waiters = new Waiters({ watch })
+  const waiters = new Waiters({ watch }, new WriteScheduler(systemClock))
   const seen = { messages: 0, visits: 0, woken: [] as number[] }
   const fields = new Blocked({ names: ['key'], timeoutMs: 0, competition, available: () => seen.messages, args: [] })
   const blocked = Object.defineProperty(fields, 'available', {

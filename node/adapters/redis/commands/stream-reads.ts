@@ -127,6 +127,7 @@ function planResidentRead(plan: Plan, key: Buffer, { from, count, isReversed }: 
 
 function read(plan: Plan, args: Args): Answer {
   const { count, timeoutMs, keys, ids } = readOptions(plan, args, false)
+  plan.reads.takesTurns = true
   const names = keys.map((key) => anyNameOf(plan.connection, key))
   const ranges = ids.map((id): Range => {
     const mark = word(id)

@@ -6,6 +6,7 @@ import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
 import type { Condition } from '../../../../wire/redis/operations.ts'
 import type { LoadedEntries, Stop } from '../../../../wire/redis/results.ts'
 import type { Throttle } from '../../../auth/rate-quotas.ts'
+import { inTurn } from '../../../base/in-turn.ts'
 import { errorOf } from '../../../redis-keyspace/base/errors.ts'
 import type { ErrorReply } from '../../../redis-keyspace/base/replies.ts'
 import { findCommand } from '../../../redis-keyspace/table.ts'
@@ -64,7 +65,12 @@ export async function attempt(
     // If the plan has no writes, try it on the local replica first. It must still go through the log if a pop or a
     // group read finds data. The same holds if a key may have expired, because nodes could disagree if each expired
     // keys by its own clock.
-    const read = writes ? undefined : readWithinBudget(plan, raw.session, transactions)
+    let read: ReturnType<typeof readWithinBudget> | undefined
+    const tryToRead = () => {
+      read = readWithinBudget(plan, raw.session, transactions)
+    }
+    if (!writes && reads.takesTurns) await inTurn(host.sendBudget.writes, tryToRead)
+    else if (!writes) tryToRead()
     if (read instanceof Promise) {
       reads.discardLoaded()
       await read

@@ -21,6 +21,7 @@ export function readWithinBudget(
 ): PipelineResult | Promise<void> {
   const result = reads.run(transactions)
   const bytes = heapBytesOf(result)
+  if (reads.takesTurns) connection.services.host.sendBudget.writes.spend(bytes)
   if (bytes <= UNCOUNTED_BYTES_MAX || isShared) return result
   // A plan with conditions may hold the lock of a key, for which other counted requests wait.
   if (steps.some(({ conditions }) => conditions.length > 0)) return result

@@ -77,6 +77,8 @@ export class Reads {
   readonly view: SessionView
   /** The stream entries that were read from segments for the latest attempt to send the pipeline. */
   loaded: LoadedEntries
+  /** Set if one write may cause this read on any number of connections. These are then spread over event-loop turns. */
+  takesTurns = false
   readonly #load: ReplyLoad
   readonly #host: AdapterHost
   readonly #session: number

@@ -9,6 +9,7 @@
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
+import { WRITE_BYTES, type WriteScheduler } from '../../../base/write-scheduler.ts'
 import type { Args } from '../../../redis-keyspace/base/arguments.ts'
 import type { RedisServices } from '../../shared/redis.ts'
 import type { SessionView } from '../../shared/session-view.ts'
@@ -67,6 +68,8 @@ interface Waiting {
   /** Wakes the blocked command by resolving the promise of `next`. Undefined while the command is running. */
   wake: (() => void) | undefined
   isEarly: boolean
+  /** True while the wake-up waits for a turn with room. */
+  isDue?: boolean
 }
 
 /** Blocked commands that compete for the messages of one key, oldest first. One that does not compete is alone. */
@@ -85,14 +88,16 @@ interface Watched {
 
 export class Waiters {
   readonly #redis: Pick<RedisServices, 'watch'>
+  readonly #writes: WriteScheduler
   readonly #byName = new Map<string, Watched>()
   /** The keys that have changed, and the lines in which a command has blocked again or ended. */
   readonly #changed = new Set<string | Line>()
   #cancelCheck = () => {}
   #size = 0
 
-  constructor(redis: Pick<RedisServices, 'watch'>) {
+  constructor(redis: Pick<RedisServices, 'watch'>, writes: WriteScheduler) {
     this.#redis = redis
+    this.#writes = writes
   }
 
   get size(): number {
@@ -191,11 +196,23 @@ export class Waiters {
       for (const waiting of line.waiting) {
         left ??= waiting.blocked.available(name)
         if (left-- <= 0) break
-        wake(waiting)
+        if (waiting.blocked.competition !== undefined) wake(waiting)
+        else this.#wakeInTurn(waiting)
       }
       const watched = this.#byName.get(name)
       if (watched?.lines.get(POP) === line) this.#renewLater(name, watched)
     }
+  }
+
+  /** One write wakes all commands that do not compete, so they are spread over event-loop turns. */
+  #wakeInTurn(waiting: Waiting): void {
+    if (waiting.isDue || waiting.wake === undefined) return
+    waiting.isDue = true
+    this.#writes.whenRoom(() => {
+      waiting.isDue = false
+      this.#writes.spend(WRITE_BYTES)
+      wake(waiting)
+    })
   }
 
   #renewLater(name: string, watched: Watched): void {

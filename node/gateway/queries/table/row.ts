@@ -17,6 +17,7 @@ import type { SegmentReader } from '../../../streams/segment-reader.ts'
 import type { ClientSession } from '../../client-session.ts'
 import type { FieldReader } from '../../query-fields.ts'
 import type { PartitionReader } from '../../reads/partition-reader.ts'
+import type { SharedPolls } from '../../reads/shared-polls.ts'
 import type { StreamReads } from '../../reads/stream-reads.ts'
 import type { AuditRule } from '../audit.ts'
 import type { DryRuns } from '../dry-runs.ts'
@@ -33,7 +34,11 @@ export type QueryTable = {
 }
 
 /** A parsed query, as its handler receives it. `name` is empty if the client sent none. */
-export type Parsed<Fields = unknown> = Fields & { readonly name: string; readonly consistent: boolean }
+export type Parsed<Fields = unknown> = Fields & {
+  readonly id: number
+  readonly name: string
+  readonly consistent: boolean
+}
 
 export interface QueryRow<Fields, Value> {
   /** A reader for each field of the request (node/gateway/query-fields.ts). Required if the request has fields. */
@@ -54,7 +59,10 @@ export interface QueryRow<Fields, Value> {
   readonly isSmall?: (query: Parsed<Fields>, context: QueryContext) => boolean
   /** Called before a consistent query waits for the replica to catch up. */
   readonly beforeBarrier?: (query: Parsed<Fields>, context: QueryContext) => void
-  /** For a long poll: waits until the query can be answered, and then calls `done` with the updated query. */
+  /**
+   * For a long poll: waits until the query can be answered, and then calls `done` with the updated query. If it sends
+   * the answer itself instead, it must call `release` of the session's scheduler.
+   */
   readonly wait?: (
     query: Parsed<Fields>,
     context: QueryContext,
@@ -85,6 +93,7 @@ export interface QueryServices extends MessageSource {
   readonly partitions: PartitionReader
   readonly listings: Listings
   readonly streams: StreamReads
+  readonly polls: SharedPolls
   readonly groups: GroupQueries
   readonly jobReads: JobReads
   readonly jobWaits: JobWaits

@@ -5,10 +5,9 @@ import { isCount } from '../../../../wire/guards.ts'
 import { LINKS_STORE } from '../../../../wire/model/links/link.ts'
 import { endsOf, type StreamCursor, type StreamInfo } from '../../../../wire/model/stream.ts'
 import { runInTimeSlices } from '../../../base/time-slice.ts'
-import type { ClientSession } from '../../client-session.ts'
 import { count, object, readCursor, readOtherStream, sortedPaging, text } from '../../query-fields.ts'
+import { PageAnswer, releasePage } from '../../reads/page-answer.ts'
 import { noSuchStreamError } from '../../reads/partition-reader.ts'
-import { encodePageAnswer, releasePage } from '../../reads/stream-reads.ts'
 import { deniedReads } from '../audit.ts'
 import { filteredListing, needs, type Permission, type QueryPermissions } from '../permissions.ts'
 import { findSharedMessages } from '../shared-messages.ts'
@@ -68,11 +67,12 @@ export const streamQueries = {
     audit: deniedReads,
     isLarge: true,
     isSerial: true,
-    wait: untilReadable,
+    wait: (query, context, done) =>
+      untilReadable(query, context, done, () => requireRead(context.permissions, query.name, query.cursor.key)),
     async answer({ name, cursor }, { streams }) {
       const page = await streams.read(name, cursor)
       return new EncodedAnswer(
-        (id) => encodePageAnswer(id, page),
+        (id) => new PageAnswer(page).encode(id),
         () => releasePage(page),
       )
     },
@@ -140,34 +140,12 @@ export const streamQueries = {
 /** The query that `done` gets has its cursor advanced past the messages that this reader skips. */
 function untilReadable<Read extends Parsed<{ readonly cursor: StreamCursor }>>(
   query: Read,
-  { streams, machine, session }: QueryContext,
+  { polls, session }: QueryContext,
   done: (due: Read) => void,
+  check?: () => void,
 ): void {
-  const end =
-    query.cursor.ends === undefined ? streams.followers.begin(machine.streams.idOf(query.name) ?? 0) : undefined
-  const polls = pollsOf(session)
-  let endPoll: (() => void) | undefined
-  endPoll = streams.whenReadable(query.name, query.cursor, (cursor) => {
-    polls.delete(endPoll!)
-    end?.()
-    done({ ...query, cursor })
-  })
-  if (endPoll === undefined) return
-  if (session.socket.open) polls.add(endPoll)
-  else endPoll()
-}
-
-const waitingPolls = new WeakMap<ClientSession, Set<() => void>>()
-
-/** The functions that end the session's waiting polls. They are called when its socket closes, to free their memory. */
-function pollsOf(session: ClientSession): Set<() => void> {
-  return waitingPolls.getOrInsertComputed(session, () => {
-    const polls = new Set<() => void>()
-    session.socket.onClose(() => {
-      for (const end of polls) end()
-    })
-    return polls
-  })
+  const { name, cursor, id } = query
+  polls.add(name, cursor, { session, id, check, answerAlone: (unseen) => done({ ...query, cursor: unseen }) })
 }
 
 /** Keeps only what a reader needs to begin. The limits and `offloadedBytes` tell it the kind of the stream. */
