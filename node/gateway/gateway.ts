@@ -110,7 +110,8 @@ export class Gateway implements ClientEffects {
     this.sendBudget = new SendBudget(options.clock, options.config.clientBufferBytesMax)
     this.stallWatch = new StallWatch(options.clock)
     this.#listings = new Listings({ ...options, connections: () => this.connections })
-    this.#queries = new Queries(options.replica, options.bodies, this.#listings, node, options.clock, options.access)
+    const { replica, bodies, clock, access } = options
+    this.#queries = new Queries(replica, bodies, this.#listings, node, clock, access, this.sendBudget)
     const { clientHeartbeatMs } = options.config
     this.#heartbeats = new Heartbeats(options.clock, clientHeartbeatMs, this.sendBudget.writes, (session) =>
       session.keepAlive(clientHeartbeatMs),
