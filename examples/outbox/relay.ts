@@ -17,6 +17,8 @@ interface Row {
   readonly id: string
   readonly topic: string
   readonly body: unknown
+  readonly headers: Record<string, string> | null
+  readonly correlation_id: string | null
 }
 
 // The addresses come from MESHMQ_SERVERS, and from PGHOST, PGUSER and the like.
@@ -31,17 +33,20 @@ for (;;) if ((await relayRows()) < ROWS_MAX) await setTimeout(POLL_MS)
 async function relayRows(): Promise<number> {
   await database.query('BEGIN')
   const { rows } = await database.query<Row>(
-    'SELECT id, topic, body FROM outbox WHERE due_at <= now() ORDER BY due_at LIMIT $1 FOR UPDATE SKIP LOCKED',
+    'SELECT * FROM outbox WHERE due_at <= now() ORDER BY due_at LIMIT $1 FOR UPDATE SKIP LOCKED',
     [ROWS_MAX],
   )
-  const results = await Promise.allSettled(
-    rows.map(({ id, topic, body }) => client.publish(topic, body, { dedupId: id, dedupMs: DEDUP_MS })),
-  )
+  const results = await Promise.allSettled(rows.map(publish))
   const published = rows.filter((_, i) => results[i]!.status === 'fulfilled').map(({ id }) => id)
   if (published.length > 0) await database.query('DELETE FROM outbox WHERE id = ANY($1)', [published])
   for (const [i, result] of results.entries()) if (result.status === 'rejected') await postpone(rows[i]!, result.reason)
   await database.query('COMMIT')
   return rows.length
+}
+
+function publish({ id, topic, body, headers, correlation_id }: Row): Promise<unknown> {
+  const origin = { headers: headers ?? undefined, correlationId: correlation_id ?? undefined }
+  return client.publish(topic, body, { ...origin, dedupId: id, dedupMs: DEDUP_MS })
 }
 
 /** A row that fails, for example because its topic has no queue, must not hold up the others. */

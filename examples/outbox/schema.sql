@@ -7,6 +7,9 @@ CREATE TABLE outbox (
   id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
   topic text NOT NULL,
   body json NOT NULL,
+  -- They tie the message to the request that has caused it. The headers have the trace context.
+  headers json,
+  correlation_id text,
   due_at timestamptz NOT NULL DEFAULT clock_timestamp(),
   -- Why the last publish has failed.
   error text

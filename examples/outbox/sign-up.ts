@@ -4,11 +4,18 @@
  */
 import type { ClientBase, Pool } from 'pg'
 
-export async function signUp(pool: Pool, email: string): Promise<void> {
+/** The request that has caused a message. The relay is another process, so it knows only what the row says. */
+export interface Origin {
+  /** The trace context: the request's `traceparent` and `tracestate`. */
+  readonly headers?: Record<string, string>
+  readonly correlationId?: string
+}
+
+export async function signUp(pool: Pool, email: string, origin: Origin = {}): Promise<void> {
   const database = await pool.connect()
   try {
     await database.query('BEGIN')
-    await addToOutbox(database, 'user.created', { email })
+    await addToOutbox(database, 'user.created', { email }, origin)
     await database.query('INSERT INTO users (email) VALUES ($1)', [email])
     await database.query('COMMIT')
   } catch (error) {
@@ -20,6 +27,12 @@ export async function signUp(pool: Pool, email: string): Promise<void> {
 }
 
 /** Call it inside the transaction that makes the change. */
-export async function addToOutbox(database: ClientBase, topic: string, body: unknown): Promise<void> {
-  await database.query('INSERT INTO outbox (topic, body) VALUES ($1, $2)', [topic, JSON.stringify(body)])
+export async function addToOutbox(
+  database: ClientBase,
+  topic: string,
+  body: unknown,
+  { headers, correlationId }: Origin = {},
+): Promise<void> {
+  const row = [topic, JSON.stringify(body), JSON.stringify(headers), correlationId]
+  await database.query('INSERT INTO outbox (topic, body, headers, correlation_id) VALUES ($1, $2, $3, $4)', row)
 }

@@ -75,3 +75,18 @@ it('publishes each committed row once and no other, although a relay is killed',
     for (const { body } of await mails.receive({ max: 100 })) received.push(body.email)
   expect(received.sort()).toEqual(expected.sort())
 })
+
+it('passes on the trace context and the correlation id of the request that made the change', async () => {
+  const { pool, env } = startPostgres()
+  await pool.query(readFileSync(path.join(EXAMPLE, 'schema.sql'), 'utf8'))
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
+  const mails = (await mesh.client('n1')).queue('welcome-mails')
+  await mails.declare()
+  await mails.bind('user.created')
+  const headers = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, tracestate: 'shop=1' }
+  await signUp(pool, 'jo@example.com', { headers, correlationId: 'request-17' })
+  startRelay({ ...env, MESHMQ_SERVERS: mesh.urls.join() })
+  await eventually(async () => expect((await mails.stats()).ready).toBe(1))
+  const [message] = await mails.receive()
+  expect([message!.headers, message!.correlationId]).toEqual([headers, 'request-17'])
+})
