@@ -582,8 +582,9 @@ export class Replica implements StateMachine {
     const what = isFounder
       ? 'bootstrapped a new cluster, which is empty'
       : 'joined a cluster with an empty data directory, and gets its data from the other members'
-    // A cluster of several nodes on loopback is only a trial, so log this at the level `info`.
-    const level = config.loopbackOnly && (voters.length > 1 || !isFounder) ? 'info' : 'warn'
+    // A cluster on loopback is only a trial, unless it is a single node that somebody has given tokens.
+    const isTrial = config.loopbackOnly && (voters.length > 1 || !isFounder || config.tokens.length === 0)
+    const level = isTrial ? 'info' : 'warn'
     config.logger[level](
       `${what}; if this node had data before, check that the volume of its data directory is mounted`,
       {

@@ -12,6 +12,19 @@ beforeAll(async () => {
 
 afterAll(() => mesh.close())
 
+it.each([
+  ['a trial', [], 'info'],
+  ['a node with tokens', ['secret'], 'warn'],
+])('%s that is alone on loopback, with %j, logs its new cluster at the level %s', async (_, tokens, expected) => {
+  const levels: string[] = []
+  const log = (level: string) => (message: string) => {
+    if (message.includes('bootstrapped a new cluster')) levels.push(level)
+  }
+  const logger = { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') }
+  closeAfterTest(await LoopbackMesh.start({ logger, tokens }, 1))
+  expect(levels).toEqual([expected])
+})
+
 describe('a client of an embedded node', () => {
   it('works together with other clients, and can do the same', async () => {
     const inside = closeAfterTest(await mesh.node('n1').connect())
