@@ -104,5 +104,5 @@ it('shows the source of an example that a page links to', async () => {
   const page = await open('examples/')
   await page.getByRole('main').getByRole('link', { name: 'pubsub.ts' }).click()
   await page.getByRole('heading', { name: 'examples/pubsub.ts' }).waitFor()
-  expect(await page.getByRole('main').innerText()).toContain('client.subscribe(')
+  expect(await page.getByRole('main').innerText()).toContain("import { startNode } from 'meshmq/node'")
 })
