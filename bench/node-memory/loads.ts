@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import amqp from 'amqplib'
+import { Redis } from 'ioredis'
 import { type Client, connect } from '../../client/index.ts'
 import { limits } from '../../wire/limits.ts'
 
@@ -28,6 +29,7 @@ export const loads: Readonly<Record<string, Load>> = {
     add: holdAll({ 'x-consumer-timeout': 3_600_000 }),
   },
   'unacknowledged basic.get': { count: 2_000, prepare: fill, add: getAll },
+  'Redis hash of a job': { count: 100_000, add: writeHashes },
   'idle SDK connection': connections((ports) => sdk(ports)),
   'idle AMQP connection with one channel': connections(openChannel),
   // The request is Metadata, version 0, for all topics.
@@ -93,4 +95,19 @@ function holdAll(table: object): Load['add'] {
 async function getAll(ports: Ports, count: number): Promise<void> {
   const channels = await Promise.all(Array.from({ length: 20 }, () => openChannel(ports)))
   for (let held = 0; held < count; held += channels.length) await Promise.all(channels.map((each) => each.get('q')))
+}
+
+/** Each hash has six fields. Its key, names and values have 130 bytes together. */
+async function writeHashes({ redis: port }: Ports, count: number): Promise<void> {
+  const redis = new Redis(port, '127.0.0.1')
+  for (let first = 0; first < count; first += BATCH) {
+    const pipeline = redis.pipeline()
+    for (let i = first; i < first + BATCH; i++) {
+      const id = String(i).padStart(5, '0')
+      const fields = { name: 'mail', data: id.repeat(12), opts: '{}', timestamp: 1e12 + i, delay: 0, priority: 0 }
+      pipeline.hset(`bull:mail:${id}`, fields)
+    }
+    for (const [error] of (await pipeline.exec())!) if (error) throw error
+  }
+  await redis.quit()
 }
