@@ -10,10 +10,10 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, write
 import path from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
+import { configAt } from './config.ts'
 import { checkSiteLinks } from './links.ts'
 import { isAsset, linkedFiles, listPages, markdownOf, read, root, sitePathOf } from './pages.ts'
 import { BUILT_SITE, serveSite } from './serve.ts'
-import { makeSidebars } from './sidebar.ts'
 
 const PORT = 4173
 
@@ -22,7 +22,7 @@ const { values } = parseArgs({ options: { base: { type: 'string', default: '/' }
 const base = path.posix.join('/', values.base, '/')
 
 // This fails at once if a page is missing from the sidebar.
-makeSidebars()
+configAt(base)
 install()
 copySources()
 run('node node_modules/vitepress/bin/vitepress.js build')
