@@ -61,6 +61,7 @@ export interface Copy {
   /** Only while it is `held`. */
   holder?: Client
   heldSinceMs?: number
+  heldAttempt?: number
 }
 
 export interface FoundMessage {

@@ -48,7 +48,7 @@ export class Stay {
     this.#hasGap = this.#isAmbiguous = false
     this.#purge = undefined
     this.isQueued = undefined
-    for (const field of ['state', 'holder', 'heldSinceMs'] as const) delete this.copy[field]
+    for (const field of ['state', 'holder', 'heldSinceMs', 'heldAttempt'] as const) delete this.copy[field]
   }
 
   missed(): void {
