@@ -111,7 +111,7 @@ function copyRow(copy: Found['copies'][number], session: ClientSession): CopyRow
     }),
   )
   if (state === 'held') {
-    const attempt = (attempts.at(-1)?.attempt ?? 0) + 1
+    const attempt = copy.heldAttempt ?? 1
     attempts.push({ attempt, ...consumerOf(holder), startedMs: heldSinceMs, outcome: 'running' })
   }
   const by = shownClient(copy.by, session)
