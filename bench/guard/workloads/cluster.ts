@@ -10,7 +10,7 @@ import { openStorage } from '../../../node/storage/open-storage.ts'
 import { MemoryStore } from '../../../node/testing/memory-store.ts'
 import { TestClock } from '../../../node/testing/test-clock.ts'
 import { Random } from '../../../test/support/random.ts'
-import { CountingFiles, connectTo, countedClock, countsOf, peerSockets, Usage } from './environment.ts'
+import { CountingFiles, connectRemote, connectTo, countedClock, countsOf, peerSockets, Usage } from './environment.ts'
 import type { Work, Workload } from './workload.ts'
 
 const HOUR_MS = 3_600_000
@@ -30,11 +30,21 @@ export type Handle = (cluster: {
   readonly near: Client
   readonly far: Client
   readonly leader: Leader
+  /** Connects a further client to the leader, as if from another process. */
+  readonly connectRemote: () => Promise<Client>
 }) => Promise<(messages: number) => Promise<void>>
 
-/** With `readsLog`, Raft caches no entries, so messages are read from the disk. These reads are counted too. */
-export function clusterWorkload(nodes: number, messages: number, begin: Handle, { readsLog = false } = {}): Workload {
-  return { messages, start: () => new Cluster(nodes, readsLog).start(begin) }
+/**
+ * With `readsLog`, Raft caches no entries, so messages are read from the disk. These reads are counted too.
+ * `countsEncodings` is for workloads with clients from `connectRemote`.
+ */
+export function clusterWorkload(
+  nodes: number,
+  messages: number,
+  begin: Handle,
+  { readsLog = false, countsEncodings = false } = {},
+): Workload {
+  return { messages, start: () => new Cluster(nodes, readsLog).start(begin, countsEncodings) }
 }
 
 class Cluster {
@@ -52,12 +62,15 @@ class Cluster {
     this.#ids = Array.from({ length: nodes }, (_, i) => `n${i + 1}`)
   }
 
-  async start(begin: Handle): Promise<Work> {
+  async start(begin: Handle, countsEncodings: boolean): Promise<Work> {
     const time = this.#time
     const run = await time.passUntil(this.#begin(begin))
     return {
       prepare: (messages) => () => time.passUntil(run(messages)),
-      counts: () => countsOf(this.#usage, this.#readsLog),
+      counts: () => ({
+        ...countsOf(this.#usage, this.#readsLog),
+        ...(countsEncodings && { encodings: this.#usage.encodings }),
+      }),
     }
   }
 
@@ -73,6 +86,7 @@ class Cluster {
     return begin({
       near: await connect(leader, 'near'),
       far: await connect(other, 'far'),
+      connectRemote: () => connectRemote(leader, { servers: urlOf('n1'), logger: false }, this.#clock, this.#usage),
       leader: { core: leader, config, socketPair: () => peerSockets(this.#clock, this.#usage) },
     })
   }

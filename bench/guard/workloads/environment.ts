@@ -11,6 +11,7 @@ import type { PeerSocket } from '../../../node/peers/mesh-options.ts'
 import type { File } from '../../../node/storage/files/files.ts'
 import { MemoryFiles } from '../../../node/testing/memory-files.ts'
 import type { TestClock } from '../../../node/testing/test-clock.ts'
+import { type ByteParts, joinParts } from '../../../wire/collections/byte-parts.ts'
 import type { Counts } from './workload.ts'
 
 /** The counters of the environment. */
@@ -19,6 +20,7 @@ export class Usage {
   turns = 0
   socketWrites = 0
   socketBytes = 0
+  encodings = 0
   diskWrites = 0
   diskBytes = 0
   diskReads = 0
@@ -88,6 +90,33 @@ export function connectTo(
   const listener = { adopt: (socket: FrameSocket) => gateway.adopt(counted(socket, usage)) }
   const open = inProcessSockets(listener, clock.defer)
   return connectWith((url, handlers) => counted(open(url, handlers), usage), options, clock)
+}
+
+/** The buffers that nodes have sent to remote clients. */
+const sentBuffers = new WeakSet<Uint8Array>()
+
+/**
+ * Connects a client that both ends treat as one in another process. A frame for it counts as an encoding unless its
+ * largest part was already sent to another client.
+ */
+export function connectRemote(
+  { gateway }: NodeCore,
+  options: ConnectOptions,
+  clock: ClientClock,
+  usage: Usage,
+): Promise<Client> {
+  const adopt = (socket: FrameSocket) => {
+    const { send } = counted(socket, usage)
+    const sendParts = (parts: ByteParts) => {
+      const largest = parts.reduce((most, part) => (part.length > most.length ? part : most))
+      if (!sentBuffers.has(largest)) usage.encodings++
+      sentBuffers.add(largest)
+      send(parts.length === 1 ? largest : joinParts(parts))
+    }
+    gateway.adopt(Object.assign(socket, { isLocal: false, sendParts, send: (frame: Uint8Array) => sendParts([frame]) }))
+  }
+  const open = inProcessSockets({ adopt }, clock.defer)
+  return connectWith((url, handlers) => counted({ ...open(url, handlers), isInProcess: false }, usage), options, clock)
 }
 
 /** Files in memory. The log's contents are kept only with `keepsLog`, since no node starts again. */

@@ -2,6 +2,7 @@
 import { amongQueues, publishAndConsume, publishSequentially, request } from './clients.ts'
 import { clusterWorkload } from './cluster.ts'
 import { deliverFrames, publishFrames } from './codecs.ts'
+import { fanOutAtTwoSizes } from './fan-out.ts'
 import { machineWorkload } from './machine.ts'
 import {
   amqpEmptyGet,
@@ -40,6 +41,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'three nodes, messages of 64 KiB': clusterWorkload(3, 20, publishAndConsume(2, 64 * 1024)),
   'three nodes, one at a time': clusterWorkload(3, 1_000, publishSequentially),
   'three nodes, request and reply': clusterWorkload(3, 1_000, request),
+  ...fanOutAtTwoSizes,
   ...atTwoSizes('queue.status beside # other jobs', [2_000, 20_000], (others) =>
     clusterWorkload(1, 200, jobStatus(others), { readsLog: true }),
   ),
