@@ -1,8 +1,8 @@
 // @isolated
-/** Streamed replies whose nodes are killed, with clients of the present build and of the previous release. */
+/** Streamed replies whose nodes are killed or frozen, with clients of the present build and of the previous release. */
 import { beforeAll, expect, it } from 'vitest'
-import { connect } from '../../client/index.ts'
-import { importReleased } from '../releases/released.ts'
+import { connect, type MeshError } from '../../client/index.ts'
+import { importReleased, releasedBin } from '../releases/released.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { HANG_MS, startCluster } from './for-test.ts'
 import { packMeshmq } from './packed.ts'
@@ -42,6 +42,54 @@ it(
       victim.start()
       await running.ready()
     }
+  },
+  HANG_MS,
+)
+
+/** Reads six chunks with the default timeout, and has `fault` happen after the second. */
+async function readThrough(readerUrls: string[], responderUrls: string[], fault: () => unknown) {
+  const at = async (servers: string[]) =>
+    closeAfterTest(await connect({ servers, serverOrder: 'listed', logger: false }))
+  const [page, service] = [await at(readerUrls), await at(responderUrls)]
+  const happened = Promise.withResolvers<void>()
+  const got: unknown[] = []
+  await service.respond('ask', async function* () {
+    yield* [0, 1]
+    await happened.promise
+    yield* [2, 3, 4, 5]
+  })
+  try {
+    for await (const { body } of page.requestStream('ask', 0))
+      if (got.push(body) === 2) await Promise.resolve(fault()).then(() => happened.resolve())
+  } catch (error) {
+    got.push(`${(error as MeshError).code}: ${(error as MeshError).message}`)
+  }
+  return got
+}
+
+it.each([
+  ['reader', 0],
+  ['responder', 1],
+])(
+  'outlasts a frozen node of its %s with the default timeout',
+  async (_, victimAt) => {
+    const { nodes, urls } = await startCluster({}, 3)
+    const got = await readThrough([urls[0]!, urls[2]!], [urls[1]!, urls[2]!], () => nodes[victimAt]!.freeze())
+    expect(got).toEqual([0, 1, 2, 3, 4, 5])
+  },
+  HANG_MS,
+)
+
+it.each([
+  ['kill', [0, 1, "Connection: request to 'ask': the stream was lost"]],
+  ['stop', [0, 1, 2, 3, 4, 5]],
+] as const)(
+  'has no gap or repeat when its reader moves to a node of the previous release after a %s',
+  async (how, expected) => {
+    const cluster = await startCluster({}, 3, releasedBin())
+    const { nodes, urls } = cluster
+    await cluster.restart(nodes[0]!)
+    expect(await readThrough([urls[0]!, urls[2]!], [urls[1]!], () => nodes[0]![how]())).toEqual(expected)
   },
   HANG_MS,
 )
