@@ -1,13 +1,13 @@
 /** Groups dead letters by their errors, and finds those with an error, for the dashboard and the CLI alike. */
 import { groupsOf } from '../../collections/groups-of.ts'
 
-export interface Failure {
+interface Failure {
   readonly reason: string
   readonly error?: string | undefined
   readonly errorName?: string | undefined
 }
 
-export interface ErrorGroup<Item> {
+interface ErrorGroup<Item> {
   /** The whole text of the error, with `#` for each number or id that varies from message to message. */
   readonly error: string
   readonly items: readonly Item[]
