@@ -13,10 +13,14 @@ import {
   type RequestCounts,
   type RequestMetrics,
 } from '../../wire/model/management/request-counts.ts'
+<<<<<<< Updated upstream
 import type { MemberRequests, ResponderError } from '../../wire/model/management/services.ts'
 import { truncate } from '../../wire/values/truncate.ts'
+=======
+import { searching } from '../../wire/model/management/search.ts'
+import type { MemberRequests } from '../../wire/model/management/services.ts'
+>>>>>>> Stashed changes
 import { inSlices } from '../base/time-slice.ts'
-import { searching } from '../gateway/queries/listings.ts'
 import type { Listener } from '../machine/index.ts'
 import { OwnStalls } from './own-stalls.ts'
 import { ResponderLoad } from './responder-load.ts'
