@@ -2,6 +2,7 @@
  * Counts the requests of this node's clients: for each responder those of the last minute, and for each pattern all
  * since the start. It also keeps each responder's load, until the responder has had no request for that minute.
  */
+
 import type { Clock } from '../../raft/index.ts'
 import type { ErrorDetails } from '../../wire/frames/requests.ts'
 import { Latencies } from '../../wire/model/management/latencies.ts'
@@ -13,13 +14,9 @@ import {
   type RequestCounts,
   type RequestMetrics,
 } from '../../wire/model/management/request-counts.ts'
-<<<<<<< Updated upstream
+import { searching } from '../../wire/model/management/search.ts'
 import type { MemberRequests, ResponderError } from '../../wire/model/management/services.ts'
 import { truncate } from '../../wire/values/truncate.ts'
-=======
-import { searching } from '../../wire/model/management/search.ts'
-import type { MemberRequests } from '../../wire/model/management/services.ts'
->>>>>>> Stashed changes
 import { inSlices } from '../base/time-slice.ts'
 import type { Listener } from '../machine/index.ts'
 import { OwnStalls } from './own-stalls.ts'

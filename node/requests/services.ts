@@ -2,9 +2,9 @@
 
 import type { Clock } from '../../raft/index.ts'
 import type { SortedPaging } from '../../wire/frames/queries.ts'
-<<<<<<< Updated upstream
 import { Latencies, rowsOfWideBuckets } from '../../wire/model/management/latencies.ts'
 import { addCounts, errorOutcomes, noRequests, Outcome, sumOf } from '../../wire/model/management/request-counts.ts'
+import { searching } from '../../wire/model/management/search.ts'
 import type {
   MemberRequests,
   RequestFigures,
@@ -14,18 +14,6 @@ import type {
   ServicePage,
   TopicWithoutResponder,
 } from '../../wire/model/management/services.ts'
-=======
-import {
-  addCounts,
-  errorOutcomes,
-  noRequests,
-  Outcome,
-  quantileMs,
-  sumOf,
-} from '../../wire/model/management/request-counts.ts'
-import { searching } from '../../wire/model/management/search.ts'
-import type { MemberRequests, RequestFigures, Service, ServicePage } from '../../wire/model/management/services.ts'
->>>>>>> Stashed changes
 import { userNameOf } from '../../wire/model/permissions/principal.ts'
 import { inSlices } from '../base/time-slice.ts'
 import { keyFor, topKOf } from '../gateway/queries/listings.ts'
