@@ -22,7 +22,7 @@ import { correlationIdAt, type Hash, hashInto, NO_ID, UNREAD } from './ids.ts'
 import { OpenBlock } from './open-block.ts'
 import { clientRow, erases, queueRow, recipientsRow, streamRow, textRow, topicRow } from './rows.ts'
 
-export const ERROR_CHARACTERS_MAX = 256
+const ERROR_CHARACTERS_MAX = 256
 /** The budget for reading ids, in messages. It follows the machine's time. */
 export const IDS_PER_MS = 20
 export const IDS_BURST = 200_000

@@ -77,7 +77,6 @@ export type { CleaningView } from './queries/streams/cleaning.ts'
 export type { StoreView } from './queries/streams/keys.ts'
 export type { PlannedRange, ReadPlan, SealedRange } from './queries/streams/streams.ts'
 export type { Attachment, Effect, Rewrite, Seal } from './state/effect.ts'
-export type { Totals } from './state/objects/totals.ts'
 export type {
   DeliveryEnd,
   Departure,
@@ -85,7 +84,8 @@ export type {
   RecordedRange,
   RecordedRecipients,
   Recorder,
-} from './state/recorder.ts'
+} from './state/objects/recorder.ts'
+export type { Totals } from './state/objects/totals.ts'
 export { type JobId, jobKey } from './state/results.ts'
 export { destinationOf, isHalted, type Schedule } from './state/schedules.ts'
 export type { Consumer, Listener, Queue, Stream } from './state/state.ts'

@@ -2,14 +2,14 @@
  * The port through which the journal learns what happens to messages while an entry is applied (ADR 98). A recorder is
  * no part of the state. It only listens, and must not throw.
  */
-import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import type { FlowOutcome } from '../../../wire/model/flow.ts'
-import type { ErrorLocation, MessageMetadata } from '../backlog/message-metadata.ts'
-import type { Consumer } from './objects/consumer.ts'
-import type { Queue } from './objects/queue.ts'
-import type { Route } from './objects/route.ts'
-import type { Session } from './objects/session.ts'
-import type { Stream } from './objects/stream.ts'
+import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import type { FlowOutcome } from '../../../../wire/model/flow.ts'
+import type { ErrorLocation, MessageMetadata } from '../../backlog/message-metadata.ts'
+import type { Consumer } from './consumer.ts'
+import type { Queue } from './queue.ts'
+import type { Route } from './route.ts'
+import type { Session } from './session.ts'
+import type { Stream } from './stream.ts'
 
 /** A session, or a schedule that publishes. */
 export type RecordedActor = Pick<Session, 'id' | 'name' | 'user' | 'protocol'>
