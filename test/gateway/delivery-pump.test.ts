@@ -166,7 +166,7 @@ describe('the delivery pump', () => {
       { ...plain, attempts: plain.attempts.with(9, 2) },
       { ...plain, indexes: plain.indexes.with(9, 11) },
       { ...plain, positions: plain.positions.with(9, messagePosition(0, 0)) },
-      { ...plain, neverFailed: plain.attempts.map(() => true) },
+      { ...plain, neverFailed: plain.attempts.map(() => true as const) },
       { ...plain, indexes: [1], positions: plain.positions.slice(0, 1), attempts: [1] },
     ]
     for (const effect of others) {

@@ -35,7 +35,7 @@ it('Subscribers that share their messages get them in order, each in its own ver
   const texts = ['', '', '']
   for (const [i, hello] of ['', 'HELLO 3\r\n', ''].entries()) {
     const { socket } = await socketAt(mesh())
-    socket.on('data', (data) => (texts[i] += data))
+    socket.on('data', (data) => (texts[i] = `${texts[i]}${data}`))
     socket.write(`${hello}PSUBSCRIBE ${channel}*\r\nSUBSCRIBE ${channel}\r\n`)
     await eventually(() => texts[i]!.endsWith(':2\r\n'))
     texts[i] = ''

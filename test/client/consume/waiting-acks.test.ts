@@ -34,7 +34,7 @@ async function subscribed({ options, machineVersion = featureVersions.waitingAck
         wallMs: 0,
         topic: 'a',
         attempt: 1,
-        message: encodeMessage(1),
+        message: encodeMessage(1, undefined),
         ...row,
       }
       node.socket.give(joinParts(encodeDeliverFrame(0, consumer, last, [delivery], undefined, false, 0, hasQuota)))
@@ -72,7 +72,7 @@ it.each<[string, Case]>([
   ['a short lease', { options: { visibilityTimeoutMs: 10_000 } }],
   ['a key', { row: { key: 'k' } }],
   ['a redelivery', { row: { attempt: 2 } }],
-  ['a large message', { row: { message: encodeMessage('x'.repeat(20_000)) } }],
+  ['a large message', { row: { message: encodeMessage('x'.repeat(20_000), undefined) } }],
   ["a publisher's quota", { hasQuota: true }],
   ['nodes of the previous release', { machineVersion: featureVersions.waitingAcks - 1 }],
 ])('None waits with %s', async (_, given) => {
