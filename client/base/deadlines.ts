@@ -36,15 +36,17 @@ export class Deadlines {
     this.#earliestMs = deadlineMs
     if (deadlineMs === Number.POSITIVE_INFINITY) return
     const clock = this.#clock
-    const expire = () => {
+    const expire = (nowMs: number) => {
       this.#earliestMs = Number.POSITIVE_INFINITY
-      const earliestMs = this.#expire(clock.now())
+      const earliestMs = this.#expire(nowMs)
       // The `expire` callback may have added an earlier deadline. In that case the timer is already set.
       if (earliestMs < this.#earliestMs) this.#arm(earliestMs)
     }
     this.#cancel = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => {
-      if (clock.afterEvents && clock.now() > deadlineMs + BUSY_MS) this.#cancel = clock.setTimer(CATCH_UP_MS, expire)
-      else expire()
+      const nowMs = clock.now()
+      if (!clock.afterEvents || nowMs <= deadlineMs + BUSY_MS) return expire(nowMs)
+      // A call that falls due meanwhile gets a wait of its own, since the page may be busy again.
+      this.#cancel = clock.setTimer(CATCH_UP_MS, () => expire(nowMs))
     })
   }
 }

@@ -59,4 +59,17 @@ it('a page that was busy at a deadline gets a second to read the rest of an answ
   node.socket.say(FrameKind.replied, [[1, message]])
   await clock.advance(100)
   expect(calls).toMatchObject([{ value: { body: 'word' } }, { error: { code: 'Timeout' } }])
+
+  // The page is busy again while it catches up.
+  watched(client.request('large', 0, { timeoutMs: 1_000 }))
+  await clock.settle()
+  clock.stall(1_500)
+  await clock.advance(100)
+  const later = watched(client.request('large', 0, { timeoutMs: 1_000 }))
+  await clock.settle()
+  clock.stall(1_500)
+  await clock.advance(900)
+  node.socket.say(FrameKind.replied, [[4, message]])
+  await clock.settle()
+  expect(later.value?.body).toBe('word')
 })
