@@ -12,6 +12,7 @@ import type { Features } from './features.ts'
 import type { Ledger, Value } from './ledger.ts'
 import type { Pending } from './pending.ts'
 import { topics, type Work } from './swarm.ts'
+import type { TimelineModel } from './timelines/model.ts'
 
 /** What all actors of a run share. */
 export interface ActorContext {
@@ -20,6 +21,8 @@ export interface ActorContext {
   readonly servers: readonly string[]
   readonly ledger: Ledger
   readonly pending: Pending
+  /** Absent if a guest or an extension may touch the messages. */
+  readonly timelines?: TimelineModel | undefined
   /** The correct wall-clock time. */
   readonly wallMs: () => number
   /** Returns true if all nodes run the newest machine version. An actor asks before it uses a feature of that version. */
@@ -138,21 +141,25 @@ export class Publisher extends Actor {
   }
 
   protected publish(client: Client): void {
-    const { ledger, work } = this.shared
+    const { ledger, timelines, work } = this.shared
     const value: Value = { publisher: this.process.name, n: ++this.#n }
     const topic = this.random.pick(topics)
     const bytes = this.bodyBytes()
     const options = this.options()
     ledger.published(value, topic, options)
+    const correlationId = timelines?.published(value, topic)
     // Subscribers come and go, so a topic may have no binding. The ledger knows which queues must get a message.
     const promise = client.publish(
       topic,
       { ...value, padding: new Uint8Array(bytes) },
-      { ...options, requireQueue: false },
+      { ...options, correlationId, requireQueue: false },
     )
     this.follow(
       this.watch(`publish ${value.n}`, work.publishTimeoutMs, promise),
-      ({ id }) => ledger.confirmed(value, id),
+      ({ id }) => {
+        ledger.confirmed(value, id)
+        timelines?.stored(value, id)
+      },
       (error) => ledger.failed(value, error),
     )
   }

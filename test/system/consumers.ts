@@ -7,6 +7,7 @@ import { Actor, type ActorContext } from './actors.ts'
 import type { SimulatedClient } from './client.ts'
 import { DISTANT_TIME_FACTOR } from './distance.ts'
 import type { Work } from './swarm.ts'
+import type { Settlement } from './timelines/model.ts'
 
 /**
  * A client that consumes from a queue which exists throughout the run, and settles each message after a random delay.
@@ -27,6 +28,7 @@ export abstract class QueueConsumer extends Actor {
   protected take(message: Message, done: () => void = () => {}): void {
     const { ledger, work } = this.shared
     ledger.received(this.queue, message, this.#last)
+    this.shared.timelines?.received(this.queue, this.process.name, message)
     this.#held.add(message)
     // A loop gives the slot of a message whose lease has run out to the next one.
     const holds = [...this.#held].filter((each) => work.lateChance === 0 || !each.signal.aborted).length
@@ -46,12 +48,17 @@ export abstract class QueueConsumer extends Actor {
   }
 
   #settle(message: Message): void {
-    const { ledger, isCalm, rejectChance, work } = this.shared
+    const { ledger, timelines, isCalm, rejectChance, work } = this.shared
     this.#held.delete(message)
     const is = (chance: number) => !isCalm && this.random.chance(chance)
-    const ended = () => ledger.settled(this.queue, message.id)
-    const settle = (what: string, promise: Promise<void>, done: () => void) =>
+    const ended = () => {
+      ledger.settled(this.queue, message.id)
+      timelines?.settled(this.queue, message)
+    }
+    const settle = (what: Settlement, promise: Promise<void>, done: () => void) => {
+      timelines?.settles(this.queue, message, what)
       this.follow(this.watch(`${what} ${message.id}`, work.publishTimeoutMs, promise), done)
+    }
     if (is(work.nackChance)) {
       settle('nack', message.nack({ delayMs: this.random.below(work.nackDelayMsMax + 1) }), () => {})
     } else if (is(rejectChance)) {

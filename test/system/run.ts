@@ -32,10 +32,12 @@ import { noServiceCounts, type ServiceCounts } from './services/history.ts'
 import { servicesOf } from './services/services.ts'
 import type { SideWorkload } from './side-workload.ts'
 import { drawSwarm, type Swarm, withRareFaults } from './swarm.ts'
+import { askEveryNode } from './timelines/inquirer.ts'
+import { noTimelineCounts, type TimelineCounts, TimelineModel } from './timelines/model.ts'
 import { type ActorClass, Workload } from './workload.ts'
 
 /** The events of a run, summed over many runs to measure coverage. */
-export interface RunCounts extends NemesisCounts, ServiceCounts, CustomerCounts {
+export interface RunCounts extends NemesisCounts, ServiceCounts, CustomerCounts, TimelineCounts {
   elections: number
   entries: number
   acked: number
@@ -159,7 +161,8 @@ class Run {
       this.#nemesis.raised(this.#nodes.find(({ id }) => id === leader)!)
     })
     this.#pending = new Pending(scheduler)
-    this.#side = guest === undefined && extension === undefined ? (servicesOf(seed) ?? customersOf(seed)) : undefined
+    const isPlain = guest === undefined && extension === undefined
+    this.#side = isPlain ? (servicesOf(seed) ?? customersOf(seed)) : undefined
     const world: World = {
       ids,
       installations,
@@ -199,6 +202,7 @@ class Run {
       servers: ids,
       ledger: this.#ledger,
       pending: this.#pending,
+      timelines: isPlain ? new TimelineModel(swarm.work.queues, areClocksRight) : undefined,
       areClocksRight,
       isUpgraded: () => this.#nodes.every(({ machineVersion }) => machineVersion === MACHINE_VERSION),
       isBusy: true,
@@ -282,6 +286,7 @@ class Run {
     const { trial } = this.#features
     if (trial !== undefined) await runTrial(trial, context)
     await runFinalCheck(this.#swarm.finalCheck, context)
+    if (this.#shared.timelines !== undefined) await askEveryNode(context)
     await runMemberCheck(this.#seed, { ...context, ...this.#memberCheck })
   }
 
@@ -472,6 +477,7 @@ class Run {
       ...noServiceCounts,
       ...noCustomerCounts,
       ...this.#side?.counts,
+      ...(this.#shared.timelines?.counts ?? noTimelineCounts),
       tunings,
       distantReads: this.#distantReads,
       statesCompared: this.#oracle.statesCompared,

@@ -19,6 +19,7 @@ import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
 import { Purger } from './purger.ts'
 import { UserCreator } from './services/logins.ts'
+import { Inquirer } from './timelines/inquirer.ts'
 
 export type CreateActor = (process: SimulatedClient, random: Random) => Actor
 
@@ -186,6 +187,7 @@ export class Workload {
     }
     const { guest, side } = this.#options
     for (const role of side?.roles(shared) ?? []) add(...role)
+    add('inquirer', shared.timelines ? 1 : 0, (process, random) => new Inquirer(process, shared, random))
     if (guest !== undefined) this.startGuest('guest1', guest)
   }
 
