@@ -10,6 +10,7 @@ import { ignoreDialingMembers } from './empty-founders.ts'
 import { pauseMutations } from './paused-workers/mutations.ts'
 import { serviceMutations } from './services/mutations.ts'
 import type { FaultKind } from './swarm.ts'
+import { timelineMutations } from './timelines/mutations.ts'
 
 type FaultRates = Readonly<Partial<Record<FaultKind, readonly [everyMs: number, lastsMs: number]>>>
 
@@ -278,6 +279,7 @@ export const mutations: readonly Mutation[] = [
   ...serviceMutations,
   ...customerMutations,
   ...pauseMutations,
+  ...timelineMutations,
   ...machine,
   ...storage,
   ...members,
