@@ -9,6 +9,7 @@ import { consumeGroup, createGroup, readWithRedis, SHORT_TTL_MS } from './redis.
 import { actorOf, type Context, EVENTS, JOBS, type Role, STREAMS } from './role.ts'
 import { MAIL, readWithSdk } from './sdk.ts'
 import { VISIBILITY_SECONDS_MAX } from './sqs.ts'
+import { checkTimelines } from './timelines.ts'
 
 const readers = { kafka: readWithKafka, redis: readWithRedis, sdk: readWithSdk }
 type Protocol = keyof typeof readers
@@ -72,6 +73,10 @@ export async function audit(history: History, cluster: CheckContext): Promise<vo
     for (const queue of queues) found.push(...(await drainQueue(context, queue)))
     if (release !== 'released') await drainGroups(context)
   })
+  for (const { id } of nodes.filter(({ release }) => release !== 'released')) {
+    const { areClocksRight } = cluster.shared
+    await runAt(cluster, history, `timelines-${id}`, id, (context) => checkTimelines(context, areClocksRight))
+  }
   checkReadable('the healed cluster', history.confirmed(), found)
   history.checkAtomicity()
   history.counts.audited = history.confirmed().length
@@ -103,7 +108,7 @@ async function runAt(
   if (!isDone) fail(new Error('it has not finished'))
 }
 
-async function drainQueue({ sdk, history, sleep }: Context, name: string): Promise<Written[]> {
+async function drainQueue({ name: client, sdk, history, sleep }: Context, name: string): Promise<Written[]> {
   const queue = sdk.queue(name)
   const drained: Written[] = []
   // Otherwise a list is deleted once it is empty.
@@ -112,13 +117,14 @@ async function drainQueue({ sdk, history, sleep }: Context, name: string): Promi
     const { ready, unsettled, delayed } = await queue.stats({ consistent: true })
     if (ready + unsettled + delayed === 0) return drained
     const deliveries = await queue.receive({ max: PAGE_MESSAGES, waitMs: 0 })
-    for (const { body } of deliveries) {
+    for (const { id, body, timestamp } of deliveries) {
       const message = history.receive(body, history.time)
       if (message.target === MAIL && name !== MAIL) {
         throw new Violation('a dead letter reaches its stream', `${message.id} is in ${name}`)
       }
       // A second copy, also in another queue, is a violation.
       history.removed(message)
+      history.saw(id, message, { timestamp, ackedBy: { name: client, queue: name } })
       drained.push(message)
     }
     await Promise.all(deliveries.map((delivery) => delivery.ack()))

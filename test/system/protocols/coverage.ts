@@ -41,6 +41,7 @@ const operations = {
   confirmedBeforeRaise: 8_500,
   failedCalls: 16_000,
   audited: 36_000,
+  protocolTimelines: 2_000,
 }
 
 export type ProtocolCounts = typeof operations

@@ -23,8 +23,20 @@ export interface Written {
   removedAt?: number
 }
 
+/** What clients have learned of the stored message with one id. A body that Redis pushes again gets another id. */
+export interface Sighting {
+  readonly written: Written
+  timestamp?: Date
+  /** The stream in which a client has read it. */
+  stream?: string
+  /** The client and the queue of the final audit's ack. */
+  ackedBy?: { readonly name: string; readonly queue: string }
+}
+
 export class History {
   readonly counts = { ...noCounts }
+  /** By the ids of messages. */
+  readonly sightings = new Map<string, Sighting>()
   /** The queues and the streams in which the final audit looks for messages. */
   readonly queues = new Set<string>()
   readonly streams = new Set<string>()
@@ -74,6 +86,10 @@ export class History {
   confirmed(target?: string): Written[] {
     const all = [...this.#messages.values()].filter((each) => each.outcome === 'confirmed' && !each.mayBeRemoved)
     return target === undefined ? all : all.filter((each) => each.target === target)
+  }
+
+  saw(id: string, written: Written, more: Omit<Sighting, 'written'> = {}): void {
+    Object.assign(this.sightings.getOrInsert(id, { written }), more)
   }
 
   place(message: Written, offset: number): void {

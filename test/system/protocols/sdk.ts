@@ -11,6 +11,7 @@ export async function write({ history, create }: Context, target: string, send: 
   try {
     const confirm = await send(message.body)
     if ('offset' in confirm) history.place(message, Number(confirm.offset))
+    if ('id' in confirm) history.saw(String(confirm.id), message)
     history.confirm([message])
     history.counts.sdkWrites++
   } catch (error) {
@@ -44,6 +45,7 @@ export const sdkWorker: Role = ({ sdk, history, random }) => {
     const options = { max: 2, waitMs: 200, visibilityTimeoutMs: 1_000, autoExtend: false } as const
     for (const delivery of await sdk.queue(JOBS).receive(options)) {
       const job = history.receive(delivery.body, since)
+      history.saw(delivery.id, job, { timestamp: delivery.timestamp })
       if (random.chance(0.3)) {
         await delivery.reject()
         history.counts.rejections++
@@ -78,8 +80,10 @@ export const deadLetterWriter: Role = (context) => {
 
 export async function readWithSdk({ sdk, history }: Context, stream: string): Promise<Written[]> {
   const read: Written[] = []
-  for await (const { body, offset } of sdk.stream(stream).read({ from: 'first', follow: false })) {
-    read.push(history.read(body, offset))
+  for await (const { id, body, offset, timestamp } of sdk.stream(stream).read({ from: 'first', follow: false })) {
+    const message = history.read(body, offset)
+    history.saw(id, message, { timestamp, stream })
+    read.push(message)
   }
   return read
 }

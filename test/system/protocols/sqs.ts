@@ -1,4 +1,7 @@
 /** The clients of SQS and SNS: a sender, a publisher, and receivers that delete their messages in time, late, or never. */
+import type { Client } from '../../../client/index.ts'
+import { readId } from '../../../client/queue/find.ts'
+import { RawClient } from '../../../client/raw/index.ts'
 import type { Written } from './history.ts'
 import { type Context, JOBS, once, type Role, several } from './role.ts'
 
@@ -22,16 +25,24 @@ async function createQueues(context: Context): Promise<void> {
   await createQueue(context, FIFO, { FifoQueue: 'true', ContentBasedDeduplication: 'true' })
 }
 
-export async function sendWithSqs({ sqs, history, random }: Context, messages: readonly Written[]): Promise<void> {
+export async function sendWithSqs(context: Context, messages: readonly Written[]): Promise<void> {
+  const { sqs, sdk, history, random } = context
   const QueueUrl = messages[0]!.target
   const Entries = messages.map(({ body }, i) => {
     return { Id: `${i}`, MessageBody: body, ...(QueueUrl === FIFO && { MessageGroupId: random.pick(['a', 'b']) }) }
   })
   const { Successful = [] } = await sqs.use((client) =>
-    client.call<{ Successful?: { Id: string }[] }>('SendMessageBatch', { QueueUrl, Entries }),
+    client.call<{ Successful?: { Id: string; MessageId: string }[] }>('SendMessageBatch', { QueueUrl, Entries }),
   )
   history.confirm(Successful.map(({ Id }) => messages[Number(Id)]!))
+  for (const { Id, MessageId } of Successful) history.saw(idOf(MessageId, sdk), messages[Number(Id)]!)
   history.counts.sqsSends += Successful.length
+}
+
+function idOf(uuid: string, sdk: Client): string {
+  const { idPrefix } = RawClient.of(sdk)
+  const { session, sequence } = readId(uuid, idPrefix)
+  return `${idPrefix}${session}-${sequence}`
 }
 
 export const sqsSender: Role = (context) => {
