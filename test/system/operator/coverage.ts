@@ -76,6 +76,7 @@ export const minimumCoverage = {
   trustedLogins: 2_800,
   refusedLogins: 1_500,
   revokedLogins: 280,
+  timelines: 3_000,
 }
 
 export type Counts = typeof minimumCoverage

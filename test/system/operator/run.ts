@@ -37,6 +37,7 @@ import { changeMember, loseFounders } from './members.ts'
 import { publish, startTraffic } from './publishers.ts'
 import { readAtOnce, readDuringOutages } from './readers.ts'
 import { SUCCEEDS } from './simulation.ts'
+import { checkTimelines } from './timelines.ts'
 import { addOperator, changeTrust } from './trust.ts'
 import { ORDERS, World } from './world.ts'
 
@@ -114,6 +115,7 @@ async function operate(world: World, memberRandom: Random): Promise<void> {
   // No cache may hide a loss.
   await world.production.restart()
   await audit(world, world.production)
+  await world.calmly(world.production, () => checkTimelines(world, world.production))
   if (hasLinks) await checkStreams(world, world.offsite, 'all')
   if (world.random.chance(0.4)) await operateFlows(world)
   // `damageObject` draws this case too, but in only one of some thousand runs.
