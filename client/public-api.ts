@@ -71,6 +71,7 @@ export type {
   ServicePage,
   TopicWithoutResponder,
 } from '../wire/model/management/services.ts'
+export type { AttemptOutcome, TimelineClient, TimelineEnd, TimelineMatch } from '../wire/model/management/timeline.ts'
 export type { AccessKey } from '../wire/model/permissions/credentials.ts'
 export { encodeWord } from '../wire/model/permissions/principal.ts'
 export type {
@@ -116,7 +117,6 @@ export type {
 } from '../wire/model/quotas.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
 export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
-export type { AttemptOutcome, TimelineClient, TimelineEnd, TimelineMatch } from '../wire/model/timeline.ts'
 export type { Admin, ConsumerGroupsOptions } from './admin/admin.ts'
 export type { BackupOptions } from './admin/backup.ts'
 export type { CheckBucketOptions, SetBucketOptions } from './admin/bucket.ts'

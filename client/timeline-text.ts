@@ -1,6 +1,6 @@
 /** Puts a timeline into words, which the dashboard and the CLI share. */
 import type { DeathReason } from '../wire/model/delivery.ts'
-import type { AttemptOutcome, TimelineClient, TimelineEnd, TimelineMatch } from '../wire/model/timeline.ts'
+import type { AttemptOutcome, TimelineClient, TimelineEnd, TimelineMatch } from '../wire/model/management/timeline.ts'
 import type { Timeline, TimelineCopy, TimelineMessage } from './queue/timeline.ts'
 
 /** An attempt, or the end of a stay in a queue. */

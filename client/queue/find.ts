@@ -8,8 +8,8 @@ import type {
   PublishSearch,
   QueryRequest,
 } from '../../wire/frames/queries.ts'
+import type { TimelineClient } from '../../wire/model/management/timeline.ts'
 import { idOfUuid, indexOfPublishUuid } from '../../wire/model/message-uuid.ts'
-import type { TimelineClient } from '../../wire/model/timeline.ts'
 import { shown } from '../base/option-values.ts'
 import { defined } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from '../message/dead-letter.ts'

@@ -3,7 +3,6 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { QueryRequest } from '../../wire/frames/queries.ts'
 import type { DeathReason } from '../../wire/model/delivery.ts'
-import { hasLoneSurrogate } from '../../wire/model/name-checks.ts'
 import {
   type AttemptOutcome,
   type CopyRow,
@@ -12,7 +11,8 @@ import {
   type TimelineClient,
   type TimelineEnd,
   type TimelineMatch,
-} from '../../wire/model/timeline.ts'
+} from '../../wire/model/management/timeline.ts'
+import { hasLoneSurrogate } from '../../wire/model/name-checks.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { defined, rejectUnknown } from '../base/options.ts'
 import type { Session } from '../session.ts'

@@ -1,5 +1,5 @@
 /** Answers a look-up: finds the publishes of the messages, traces them, and chooses those of the answer. */
-import { TIMELINE_MESSAGES_MAX } from '../../wire/model/timeline.ts'
+import { TIMELINE_MESSAGES_MAX } from '../../wire/model/management/timeline.ts'
 import type { Machine } from '../machine/index.ts'
 import type { Findings, Sought, Viewer } from './findings.ts'
 import { History } from './history.ts'

@@ -20,6 +20,7 @@ import type { UserMetadata, VirtualHostMetadata } from '../model/management/meta
 import type { Problems } from '../model/management/problems.ts'
 import type { RedisKeyContent, RedisKeyPage } from '../model/management/redis-keys.ts'
 import type { ListenerRow, ServicePage } from '../model/management/services.ts'
+import type { TimelineAnswer, TimelineClient } from '../model/management/timeline.ts'
 import type { AccessKey } from '../model/permissions/credentials.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions/types.ts'
 import type { ListedPolicy, PolicyStats } from '../model/policies/policy.ts'
@@ -39,7 +40,6 @@ import type {
   StreamInfo,
   StreamPage,
 } from '../model/stream.ts'
-import type { TimelineAnswer, TimelineClient } from '../model/timeline.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
 /** Maps each kind of query to [request fields, answer type]. Every request also has the `CommonFields`. */

@@ -9,7 +9,7 @@ import {
   TIMELINE_TEXT_CHARS_MAX,
   type TimelineAnswer,
   type TimelineClient,
-} from '../../../wire/model/timeline.ts'
+} from '../../../wire/model/management/timeline.ts'
 import type { Findings, Place, Viewer } from '../../journal/findings.ts'
 import type { ClientSession } from '../client-session.ts'
 import type { QueryContext } from './table/row.ts'
