@@ -25,7 +25,7 @@ interface Difference {
 export const differences: readonly Difference[] = [
   {
     // Whether another connection holds a message of the queue cannot be told from this channel's history.
-    title: '`if-unused` keeps more queues',
+    title: '`if-unused` is stricter than in RabbitMQ',
     excludes: (action) => isMethod(action, 'queue.delete') && action.method.ifUnused,
   },
   {
