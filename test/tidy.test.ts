@@ -48,7 +48,7 @@ const entryPoints = packageEntryPoints()
  * pools of the simulators and of jepsen-lite, or by the benchmarks.
  */
 const startedElsewhere =
-  /^(bench\/(embedding\/service|guard\/worker|node-memory\/node)\.ts$|examples\/|test\/cli\/command-runner\.js$|test\/machine\/quotas\/customers\/planted\.ts$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/jepsen\/workers\/fake-workloads\.ts$)/
+  /^(bench\/(embedding\/service|guard\/worker|listeners\/socket-io|node-memory\/node)\.ts$|examples\/|test\/cli\/command-runner\.js$|test\/machine\/quotas\/customers\/planted\.ts$|test\/packaging\/|test\/proof\/movable-clock\.js$|test\/releases\/(write(-features)?\.js|record-machine\.ts)$|test\/jepsen\/workers\/fake-workloads\.ts$)/
 /** Files of the package that the product starts as processes, or loads into them or into browsers, by name. */
 const startedByProduct = [
   'dashboard/main.tsx',

@@ -1,6 +1,6 @@
 /** The role with the sender and all receivers of the workload `listeners`. Each of its slices runs the next step. */
 import { inGroups } from '../in-groups.ts'
-import type { Role } from '../roles/roles.ts'
+import type { RoleControl } from '../roles/role.ts'
 import { Latencies, type LatencySummary, sleep } from '../stats/figures.ts'
 import { type Path, productAt } from './clients.ts'
 
@@ -35,7 +35,8 @@ const BURST_DELIVERIES_MAX = 50_000
 const TIME_DIGITS = 12
 const ZERO = '0'.charCodeAt(0)
 
-export const listeners: Role<'listeners'> = async ({ urls, name, path, receivers, hasOwnTopics, steps }, control) => {
+export async function listeners(params: ListenersParams, control: RoleControl): Promise<null> {
+  const { urls, name, path, receivers, hasOwnTopics, steps } = params
   const product = productAt(urls[0]!, path, name, urls.length)
   const topics = Array.from({ length: hasOwnTopics ? receivers : 1 }, (_, i) => `${name}.${i}`)
   const fanOut = receivers / topics.length

@@ -59,7 +59,7 @@ const hasGlibc = 'glibcVersionRuntime' in (process.report.getReport() as { heade
 it.runIf(hasGlibc)('Freed buffers below a live one go back to the system, without a warning', async () => {
   const program = `
     import { loadCollector } from '${source}'
-    import { trimAllocator } from '${new URL('../../node/cli/process/trim-allocator.ts', import.meta.url)}'
+    import { trimAllocator } from '${new URL('../../node/cli/process/return-memory.ts', import.meta.url)}'
     const alive = setInterval(() => {}, 1000)
     const buffers = Array.from({ length: 4096 }, () => Buffer.alloc(32768, 1))
     globalThis.kept = buffers.filter((_, i) => i % 256 === 255)

@@ -10,6 +10,7 @@ import type { Random } from '../support/random.ts'
 import type { SimulatedClient } from './client.ts'
 import type { Features } from './features.ts'
 import type { Ledger, Value } from './ledger.ts'
+import { queueName } from './ledger.ts'
 import type { Pending } from './pending.ts'
 import { topics, type Work } from './swarm.ts'
 import type { TimelineModel } from './timelines/model.ts'
@@ -341,8 +342,4 @@ export class QueueCreator extends Actor {
       for (const pattern of patterns) await queue.bind(pattern)
     }
   }
-}
-
-export function queueName(i: number): string {
-  return `q${i + 1}`
 }

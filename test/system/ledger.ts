@@ -259,3 +259,7 @@ export class Ledger {
     }
   }
 }
+
+export function queueName(i: number): string {
+  return `q${i + 1}`
+}

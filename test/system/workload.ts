@@ -6,7 +6,6 @@ import {
   Administrator,
   Publisher,
   QueueCreator,
-  queueName,
   Requester,
   Responder,
   SteadyPublisher,
@@ -15,6 +14,7 @@ import {
 } from './actors.ts'
 import { SimulatedClient } from './client.ts'
 import { Consumer, ExclusiveSubscriber, QueueConsumer, Receiver } from './consumers.ts'
+import { queueName } from './ledger.ts'
 import type { Network } from './network.ts'
 import { Limiter, Redriver } from './operators.ts'
 import { Purger } from './purger.ts'

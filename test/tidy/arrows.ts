@@ -154,7 +154,9 @@ export const areas: readonly Area[] = [
     packages: { croner: ['node/replica/cron-times.ts'] },
   }),
   nodeArea('journal', 'machine storage replica'),
-  nodeArea('memory', 'machine replica', { packages: { node: ['node/memory/process-heap.ts'] } }),
+  nodeArea('memory', 'machine replica', {
+    packages: { node: ['node/memory/process-heap.ts', 'node/memory/idle-collection.ts'] },
+  }),
   nodeArea('members', 'peers replica'),
   nodeArea('checkpointing', 'machine storage peers replica'),
   nodeArea('streams', 'machine record-batches storage peers replica checkpointing', {
@@ -275,6 +277,7 @@ export const areas: readonly Area[] = [
       'node/adapters/shared/adapter.ts': ['node/cli/local'],
       'node/memory/heap-watch.ts': ['node/cli/process'],
       'node/memory/process-heap.ts': ['node/cli/process'],
+      'node/memory/idle-collection.ts': ['node/cli/process'],
       'node/adapters/amqp/definitions/translate.ts': ['node/cli/queues/definitions.ts'],
       'node/redis-keyspace/base/glob.ts': ['node/cli/migrate'],
       'node/redis-keyspace/base/names.ts': ['node/cli/migrate'],

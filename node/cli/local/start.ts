@@ -112,13 +112,11 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { gatherOptions } = await import('./start-options.ts')
   const nodeOptions = gatherOptions(options, adapters)
   const { Node } = await import('../../server.ts')
-  const { disablePretenuring, isTestedNode, keepBufferHeadroom, keepHeapHeadroom, limitYoungGeneration } = await import(
+  const { disablePretenuring, keepBufferHeadroom, keepHeapHeadroom, limitYoungGeneration } = await import(
     '../process/heap-headroom.ts'
   )
   const { heapLimitBytes } = await import('../../base/heap-limit.ts')
-  const { collectWhenIdle } = await import('../../memory/idle-collection.ts')
-  const { loadCollector } = await import('../../memory/process-heap.ts')
-  const { trimAllocator } = await import('../process/trim-allocator.ts')
+  const { returnMemoryWhenIdle } = await import('../process/return-memory.ts')
   // A signal that arrived during the imports is still pending. Node runs its handler between two immediates.
   await setImmediate().then(() => setImmediate())
   // A stop signal has arrived before the node was started, so there is nothing to close.
@@ -134,7 +132,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
     if ('redis' in node.adapterPorts) disablePretenuring()
     keepHeapHeadroom()
     keepBufferHeadroom(node.config.heapBudgetBytes)
-    if (isTestedNode()) collectWhenIdle(() => loadCollector()(), trimAllocator)
+    returnMemoryWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentRequest()])
     const { logger } = nodeOptions
     if (typeof logger === 'object') logger.info('the node was asked to stop, and stops gracefully', { by: why })

@@ -1,11 +1,6 @@
-/** Asks for timelines: at any node during the faults, and at every node at the end of a run. */
-import { type Client, MeshError } from '../../../client/index.ts'
-import { Violation } from '../../simulation/violation.ts'
+/** Asks for timelines at any node during the faults. */
+import type { Client } from '../../../client/index.ts'
 import { Actor } from '../actors.ts'
-import type { CheckContext } from '../final-checks/context.ts'
-
-const TEXTS_PER_NODE = 25
-const ANSWERED_WITHIN_MS = 30_000
 
 export class Inquirer extends Actor {
   protected work(client: Client): void {
@@ -18,35 +13,4 @@ export class Inquirer extends Actor {
     const [text, askedAt] = [model.draw(this.random), model.time]
     if (text !== undefined) model.check(text, await client.timeline(text), askedAt)
   }
-}
-
-/** Every node must answer, except that one of the previous release must say that it cannot. */
-export async function askEveryNode({ nodes, workload, run }: CheckContext): Promise<void> {
-  // A node with a damaged log may exit at any time.
-  const waiting = new Set(nodes.filter(({ core, disk }) => core !== undefined && !disk.isCorrupt))
-  for (const node of waiting) {
-    const isExpected = (error: MeshError) => node.release === 'released' && error.code === 'Unsupported'
-    workload.startGuest(
-      `timelines-${node.id}`,
-      class extends Inquirer {
-        protected override get servers() {
-          return [node.id]
-        }
-
-        protected override work(client: Client): void {
-          const asked = Promise.all(Array.from({ length: TEXTS_PER_NODE }, () => this.ask(client))).catch((error) => {
-            if (!(error instanceof MeshError)) throw error
-            if (!isExpected(error)) throw new Violation('a healed cluster serves', `${node.id}: ${error.message}`)
-          })
-          this.follow(
-            asked.then(() => client.close()),
-            () => waiting.delete(node),
-          )
-        }
-      },
-    )
-  }
-  await run(ANSWERED_WITHIN_MS, () => waiting.size === 0)
-  if (waiting.size > 0)
-    throw new Violation('a healed cluster serves', `no timeline from ${[...waiting].map(({ id }) => id)}`)
 }

@@ -5,8 +5,8 @@
 import type { AttemptOutcome, Message, Timeline, TimelineCopy, TimelineMessage } from '../../../client/index.ts'
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import type { Random } from '../../support/random.ts'
-import { queueName } from '../actors.ts'
 import type { Value } from '../ledger.ts'
+import { queueName } from '../ledger.ts'
 import { ADMITS_GAPS, checkShape, covers, NEVER_WRONG, violation } from './coverage.ts'
 
 export const noTimelineCounts = {
