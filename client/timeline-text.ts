@@ -55,7 +55,8 @@ export function publishText({ exchange, publisher }: TimelineMessage): string {
   return `published${exchange ? ` to the exchange ${exchange}` : ''}${byText(publisher)}`
 }
 
-export function stepsOf({ attempts, end, reason, endedAt, by }: TimelineCopy): TimelineStep[] {
+export function stepsOf(copy: TimelineCopy, timeText: (at: Date) => string): TimelineStep[] {
+  const { attempts, end, endedAt } = copy
   const steps = attempts.map(({ attempt, consumer, startedAt, endedAt, outcome, error }): TimelineStep => {
     const text = `attempt ${attempt}${byText(consumer)} ${outcomes[outcome]}`
     return { at: endedAt ?? startedAt, text, error, isBad: ['failed', 'rejected', 'timeout'].includes(outcome) }
@@ -66,19 +67,26 @@ export function stepsOf({ attempts, end, reason, endedAt, by }: TimelineCopy): T
   // The attempt that has succeeded is also the end, so one step tells of both.
   if (end === 'acknowledged' && last?.outcome === 'acknowledged')
     return steps.with(-1, { at: endedAt, text: `acknowledged${byText(last.consumer)}`, isBad })
-  const text = end === 'dead' && reason !== undefined ? `dead: ${reasons[reason]}` : `${ends[end]}${byText(by)}`
-  return [...steps, { at: endedAt, text, isBad }]
+  return [...steps, { at: endedAt, text: endText(copy, timeText), isBad }]
+}
+
+function endText({ end, reason, state, until, by }: TimelineCopy, timeText: (at: Date) => string): string {
+  if (until !== undefined) return `delayed until ${timeText(until)}`
+  if (state === 'blocked') return 'blocked by its children'
+  if (reason === 'deleted') return `deleted with its queue${byText(by)}`
+  return end === 'dead' && reason !== undefined ? `dead: ${reasons[reason]}` : `${ends[end]}${byText(by)}`
 }
 
 /** Sentences on what the answer leaves out. */
 export function limitsOf(timeline: Timeline, timeText: (at: Date) => string): string[] {
   const { messages, since, gaps, isTruncated, node } = timeline
   return [
-    ...(isTruncated ? [`More messages match. These are the newest ${messages.length}.`] : []),
+    ...(isTruncated ? ['More messages match. These are the newest of each publisher.'] : []),
     ...(messages.some(({ isPartial }) => isPartial) ? ['Some copies or early attempts are left out.'] : []),
     `${node} knows ${gaps.length === 0 ? 'everything' : 'what has happened'} since ${timeText(since)}.`,
     ...gaps.map(({ from, to, lacks }) => {
-      const what = lacks === 'events' ? 'it knows nothing; another node may' : 'it finds messages only by their ids'
+      const what =
+        lacks === 'events' ? 'it knows nothing; another node may' : 'it finds some messages only by their message ids'
       return `From ${timeText(from)} to ${timeText(to)} ${what}.`
     }),
   ]
@@ -86,7 +94,7 @@ export function limitsOf(timeline: Timeline, timeText: (at: Date) => string): st
 
 /** An empty answer does not prove that nothing was published. */
 export function nothingFoundText(text: string, { node }: Timeline): string {
-  return `${node} knows no message that you may read with the id, correlation id, dedup id or key '${text}'. An older one may still be queued.`
+  return `${node} knows no message that you may read with the id, correlation id, dedup id or key '${text}'. Bodies, headers, AMQP's message_id and BullMQ's job ids are not searched. An older message may still be queued.`
 }
 
 function byText(client: TimelineClient | undefined): string {

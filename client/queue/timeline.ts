@@ -30,7 +30,7 @@ export interface TimelineAttempt {
   readonly endedAt?: Date
   /** How the delivery has ended. */
   readonly outcome: AttemptOutcome
-  /** The first 256 characters of the handler's error, with its name. */
+  /** The first 256 characters of the handler's error, with its name. A longer one ends with `…`. */
   readonly error?: string
 }
 
@@ -42,8 +42,12 @@ export interface TimelineCopy {
   readonly attempts: readonly TimelineAttempt[]
   /** How the stay has ended. */
   readonly end: TimelineEnd
-  /** Why the message was dead-lettered, if `end` is `dead`. */
-  readonly reason?: DeathReason
+  /** Why the message was dead-lettered, if `end` is `dead`. It is `deleted` if the message was `purged` with its queue. */
+  readonly reason?: DeathReason | 'deleted'
+  /** The state of a `queued` message, as in `client.find`. Undefined if it has changed during the call. */
+  readonly state?: 'waiting' | 'delayed' | 'blocked' | 'held'
+  /** When a `delayed` message is due. */
+  readonly until?: Date
   /** Undefined if `end` is `queued` or `unknown`. */
   readonly endedAt?: Date
   /** The client whose call has ended the stay. Undefined if no client has, as with a TTL. */
@@ -157,10 +161,11 @@ function messageOf({ session, sequence, wallMs, copies, ...rest }: MessageRow, i
   return { id: `${idPrefix}${session}-${sequence}`, timestamp: new Date(wallMs), ...rest, copies: copies.map(copyOf) }
 }
 
-function copyOf({ attempts, endedMs, ...copy }: CopyRow): TimelineCopy {
+function copyOf({ attempts, endedMs, untilMs, ...copy }: CopyRow): TimelineCopy {
   const ended = (ms: number | undefined) => ms !== undefined && { endedAt: new Date(ms) }
   return {
     ...copy,
+    ...(untilMs !== undefined && { until: new Date(untilMs) }),
     ...ended(endedMs),
     attempts: attempts.map(({ startedMs, endedMs, ...attempt }) => ({
       ...attempt,

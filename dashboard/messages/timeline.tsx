@@ -68,7 +68,7 @@ function MessageTimeline({ message }: { readonly message: TimelineMessage }) {
 }
 
 function CopySteps({ copy, start }: { readonly copy: TimelineCopy; readonly start: Date }) {
-  return stepsOf(copy).map(({ at, text, error, isBad }, i) => (
+  return stepsOf(copy, moment).map(({ at, text, error, isBad }, i) => (
     <li key={i}>
       {at !== undefined && <StepTime at={at} start={start} />}
       <a href={linkTo('queues', copy.queue)}>{copy.queue}</a>

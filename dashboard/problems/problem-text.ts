@@ -52,7 +52,7 @@ export function describeProblems(problems: Problems, may: May): ProblemText[] {
       badge: 'dead letters',
       name: queue,
       href: linkTo('dead-letters'),
-      text: `${counted(messages, 'message')} failed in this queue, and ${messages === 1 ? 'waits' : 'wait'} in ${deadLetterQueue}.`,
+      text: `${counted(messages, 'message')} of this queue ${messages === 1 ? 'was dead-lettered, and waits' : 'were dead-lettered, and wait'} in ${deadLetterQueue}.`,
     })),
     ...problems.scripts.rows.map((row) => ({
       badge: 'failing script',

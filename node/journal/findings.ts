@@ -62,6 +62,8 @@ export interface Copy {
   holder?: Client
   heldSinceMs?: number
   heldAttempt?: number
+  /** When it is due. It has a meaning only while it is `delayed`. */
+  untilMs?: number
 }
 
 export interface FoundMessage {

@@ -302,5 +302,5 @@ function isRecorded({ deleted, group }: Queue): boolean {
 function shortened(text: string): string {
   return text.length <= ERROR_CHARACTERS_MAX
     ? text
-    : structuredClone(text.slice(0, ERROR_CHARACTERS_MAX).toWellFormed())
+    : structuredClone(`${text.slice(0, ERROR_CHARACTERS_MAX).toWellFormed()}…`)
 }

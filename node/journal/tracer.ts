@@ -151,10 +151,11 @@ export class Tracer {
         const found = copies.findIndex(({ origin }) => origin === stay.queue.origin?.queue)
         stay.isQueued = found >= 0
         if (found < 0) continue
-        const { state, holder, sinceMs, attempt } = copies.splice(found, 1)[0]!
+        const { state, holder, sinceMs, attempt, untilMs } = copies.splice(found, 1)[0]!
         const client = holder && this.#sight.client([holder.id, holder.name, holder.user, holder.protocol])
         Object.assign(stay.copy, { state }, client && { holder: client }, sinceMs && { heldSinceMs: sinceMs })
         if (attempt !== undefined) stay.copy.heldAttempt = attempt
+        if (state === 'delayed' && untilMs !== undefined) stay.copy.untilMs = untilMs
       }
     }
   }

@@ -7,6 +7,8 @@ import { example, printJson, printLine } from '../io/output.ts'
 import { tableLines } from '../io/table.ts'
 import { escapeControls, oneLine } from '../io/terminal-text.ts'
 
+const timeText = (at: Date) => at.toISOString()
+
 export function addTimelineCommand(program: Command): void {
   const timeline = program
     .command('timeline')
@@ -24,7 +26,7 @@ async function showTimeline(text: string, { json, ...options }: SessionOptions &
   const rows = timeline.messages.flatMap(rowsOf).map((row) => row.map((cell) => escapeControls(oneLine(cell))))
   const [first, ...rest] = rows
   const lines = first === undefined ? [nothingFoundText(text, timeline)] : tableLines(first, rest)
-  await printLine([...lines, ...limitsOf(timeline, (at) => at.toISOString())].join('\n'))
+  await printLine([...lines, ...limitsOf(timeline, timeText)].join('\n'))
 }
 
 function rowsOf(message: TimelineMessage): string[][] {
@@ -34,7 +36,7 @@ function rowsOf(message: TimelineMessage): string[][] {
     [published, topic, `${publishText(message)} as ${id}`],
     ...streams.map((stream) => [published, `  ${stream}`, 'stored in the stream']),
     ...copies.flatMap((copy) =>
-      stepsOf(copy).map(({ at, text, error }) => [
+      stepsOf(copy, timeText).map(({ at, text, error }) => [
         at?.toISOString() ?? '',
         `  ${copy.queue}`,
         error === undefined ? text : `${text}: ${error}`,

@@ -119,7 +119,9 @@ function copyRow(copy: Found['copies'][number], session: ClientSession): CopyRow
     queue,
     attempts,
     end,
-    ...(reason !== undefined && reason !== 'deleted' && { reason }),
+    ...(reason !== undefined && { reason }),
+    ...(state !== undefined && { state }),
+    ...(state === 'delayed' && copy.untilMs !== undefined && { untilMs: copy.untilMs }),
     ...(endedMs !== undefined && { endedMs }),
     ...(by && { by }),
   }

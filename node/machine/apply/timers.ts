@@ -62,8 +62,15 @@ const rules: TimerRules = {
     markDirty(state, queue)
     return done
   },
-  redrive: (context, { redrive }, most) =>
-    continueRedrive(context, redrive, most, (letter) => recreateList(context, letter, redrive.user)),
+  redrive(context, { redrive }, most) {
+    const { recorder } = context.state
+    // A transfer outlives the session that has started it, so the journal gets only that session's user.
+    const name = redrive.isMove ? 'a move' : 'a redrive'
+    if (recorder !== undefined) recorder.actor = { id: 0, name, user: redrive.author, protocol: '' }
+    const done = continueRedrive(context, redrive, most, (letter) => recreateList(context, letter, redrive.user))
+    if (recorder !== undefined) recorder.actor = undefined
+    return done
+  },
   overflow(context, { queue }, most) {
     const dropped = dropFrom(context, queue, new MessageWork(context.state, queue, most))
     if (!isOverLimit(context.state, queue)) context.state.timers.stop(queue.overflow)

@@ -61,8 +61,12 @@ export interface CopyRow {
   readonly queue: string
   readonly attempts: readonly AttemptRow[]
   readonly end: TimelineEnd
-  /** Only if `end` is `dead`. */
-  readonly reason?: DeathReason
+  /** Only if `end` is `dead`, or `deleted` if the message was `purged` with its queue. */
+  readonly reason?: DeathReason | 'deleted'
+  /** Only while the message is `queued`, and absent if it has changed during the look-up. */
+  readonly state?: 'waiting' | 'delayed' | 'blocked' | 'held'
+  /** When a `delayed` message is due. */
+  readonly untilMs?: number
   readonly endedMs?: number
   /** The client whose call has ended the stay. */
   readonly by?: TimelineClient
