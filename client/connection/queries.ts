@@ -254,7 +254,9 @@ export class Queries {
     this.#unsent = Array.from(this.#waiting.values(), ({ query }) => query)
   }
 
-  answered({ id, code, message, value }: Answer): void {
+  answered({ id, code, message, value }: Answer, isPreviousNode = false): void {
+    // The new node has been asked for the same page, and the second of the two answers would pass for the next page.
+    if (isPreviousNode && this.#waiting.get(id)?.query.what === 'readStream') return
     const waiting = (value as PushedPage | undefined)?.pushesNext && this.#waiting.get(id)
     if (waiting) this.#continue(waiting, value as PushedPage)
     else if (code === undefined) this.#take(id)?.resolve(value as never)

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { connectWith, type Status } from '../../../client/index.ts'
+import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { FrameKind } from '../../../wire/frame.ts'
+import { encodeDeliverFrame } from '../../../wire/frames/deliver.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
 import { consuming, reattach, settlesOf } from '../support/consuming.ts'
@@ -53,6 +55,31 @@ describe('a client whose node sends goodbye', () => {
     expect(old.ended).toBeUndefined()
     await clock.advance(10_000)
     expect(old.ended).toBe('closed')
+  })
+
+  it.each(['old', 'new'])('reads each page of a stream once if both nodes answer, the %s one first', async (first) => {
+    const { node, clock, client } = await connected()
+    const offsets: number[] = []
+    void (async () => {
+      for await (const { offset } of client.stream('log').read()) offsets.push(offset)
+    })()
+    await clock.settle()
+    const old = node.socket
+    const info = { stream: 'log', identity: '1', retention: {}, partitions: [{ first: 0, next: 0 }] }
+    old.say(FrameKind.answer, { id: node.queries[0]!.id, value: info })
+    await clock.settle()
+    const push = async (socket: ScriptedSocket, offset: number) => {
+      const row = { session: 1, sequence: offset + 1, wallMs: 0, topic: 't', attempt: 1, message: bytesOf(offset) }
+      const messages = joinParts(encodeDeliverFrame(0, 0, 0, [row]))
+      const value = { offsets: [offset], ranges: [[0, offset, 1]], messages, pushesNext: true }
+      socket.say(FrameKind.answer, { id: node.queries[1]!.id, value })
+      await clock.settle()
+    }
+    old.goodbye()
+    await clock.settle()
+    for (const socket of first === 'old' ? [old, node.socket] : [node.socket, old]) await push(socket, 0)
+    await push(node.socket, 1)
+    expect(offsets).toEqual([0, 1])
   })
 
   it('goes on over the old socket until the new one is open', async () => {
