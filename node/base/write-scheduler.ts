@@ -17,6 +17,7 @@ export const STEP_BYTES = 256
 export class WriteScheduler {
   readonly #clock: Pick<Clock, 'defer'>
   readonly #waiting = new Deque<() => void>()
+  readonly #urgent = new Deque<() => void>()
   #spentBytes = 0
   #isScheduled = false
 
@@ -47,6 +48,12 @@ export class WriteScheduler {
     else this.#waiting.push(write)
   }
 
+  /** Like `whenRoom`, but before the other callbacks that wait. Those may take longer than a client bears silence. */
+  whenRoomFirst(write: () => void): void {
+    if (this.hasRoom) write()
+    else this.#urgent.push(write)
+  }
+
   /** Runs a generator to its end, over as many turns as it needs. It yields the work of each step. */
   run(steps: Iterator<number, void>): void {
     const resume = () => {
@@ -63,6 +70,7 @@ export class WriteScheduler {
   readonly #nextTurn = (): void => {
     this.#isScheduled = false
     this.#spentBytes = 0
+    while (this.hasRoom && this.#urgent.size > 0) this.#urgent.shift()!()
     while (this.hasRoom && this.#waiting.size > 0) this.#waiting.shift()!()
   }
 }

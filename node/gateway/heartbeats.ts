@@ -50,6 +50,6 @@ export class Heartbeats<Session> {
       this.#writes.spend(sessions.size * WRITE_BYTES)
     }
     const phaseMs = Math.floor(((this.#created++ * PHASE_STEP) % 1) * this.#periodMs)
-    return { sessions, stop: every(this.#clock, this.#periodMs, () => this.#writes.whenRoom(visitAll), phaseMs) }
+    return { sessions, stop: every(this.#clock, this.#periodMs, () => this.#writes.whenRoomFirst(visitAll), phaseMs) }
   }
 }

@@ -24,6 +24,23 @@ it('Each session is visited twice in an interval, few at a time, and no timer ou
   expect(clock.timers).toBe(0)
 })
 
+it('Heartbeats wait for the next turn, and not for all deliveries that wait', async () => {
+  const clock = new ManualClock()
+  const turns: (() => void)[] = []
+  const writes = new WriteScheduler({ defer: (callback) => void turns.push(callback) })
+  const written: string[] = []
+  new Heartbeats<number>(clock, INTERVAL_MS, writes, () => written.push('heartbeat')).add(1)
+  for (let i = 0; i < 1_000; i++) {
+    writes.whenRoom(() => {
+      written.push('deliveries')
+      writes.spend(Number.MAX_SAFE_INTEGER)
+    })
+  }
+  await clock.advance(INTERVAL_MS / 2)
+  turns.shift()!()
+  expect(written).toEqual(['deliveries', 'heartbeat', 'deliveries'])
+})
+
 it('An idle connection gets a heartbeat at every second visit, and a busy one with its next frame', () => {
   const socket = new FakeSocket()
   const session = sessionOn(socket)
