@@ -36,14 +36,20 @@ type Steps<Result = void> = Generator<number, Result>
 export class FanOut {
   readonly #listeners: Listeners
   readonly #broadcasts: readonly Broadcast[]
+  readonly #countBefore: (timeMs: number) => number
   readonly #counts: number[]
   /** By a text that describes the listeners and the permissions of the clients that get them. */
   readonly #shared = new Map<string, readonly ListenerBatch[]>()
   #sharedBytes = 0
 
-  constructor(listeners: Listeners, broadcasts: readonly Broadcast[]) {
+  /**
+   * `countBefore` tells how many of the broadcasts had arrived before a time. A listener that began then does not get
+   * them, since its client may have come from a node that has delivered them already.
+   */
+  constructor(listeners: Listeners, broadcasts: readonly Broadcast[], countBefore: (timeMs: number) => number) {
     this.#listeners = listeners
     this.#broadcasts = broadcasts
+    this.#countBefore = countBefore
     this.#counts = broadcasts.map(() => 0)
   }
 
@@ -97,7 +103,7 @@ export class FanOut {
     let isShared = true
     for (const { listener, audience } of members) {
       if (!this.#listeners.has(listener)) continue
-      const readable = this.#readable(client, audience)
+      const readable = this.#readable(client, audience, this.#countBefore(this.#listeners.sinceMsOf(listener)))
       listeners.push(listener)
       messages.push(readable)
       key += `${audience.id} ${listener.number} ${readable === audience.messages ? 'all' : readable.join()};`
@@ -123,18 +129,18 @@ export class FanOut {
   }
 
   /** Returns the audience's messages that the client may read, and counts its listener for them. */
-  #readable(client: ListeningClient, audience: Audience): readonly number[] {
+  #readable(client: ListeningClient, audience: Audience, first: number): readonly number[] {
     let forbidden: Set<string> | undefined
     for (const channel of audience.channels) {
       if (client.mayRead(channel)) continue
       forbidden ??= new Set()
       forbidden.add(channel)
     }
-    if (forbidden === undefined) {
+    if (forbidden === undefined && first === 0) {
       audience.readers++
       return audience.messages
     }
-    const readable = audience.messages.filter((i) => !forbidden.has(this.#broadcasts[i]![0]))
+    const readable = audience.messages.filter((i) => i >= first && !forbidden?.has(this.#broadcasts[i]![0]))
     for (const i of readable) this.#counts[i]!++
     return readable
   }

@@ -23,6 +23,7 @@ export function heldBytesOf([channel, , message]: Broadcast): number {
 interface Batch {
   readonly broadcasts: readonly Broadcast[]
   readonly bytes: number
+  readonly arrivedMs: number
   readonly done: (counts: number[]) => void
 }
 
@@ -55,7 +56,7 @@ export class Inbox {
     const bytes = broadcasts.reduce((sum, broadcast) => sum + heldBytesOf(broadcast), OBJECT_BYTES)
     this.#hold(bytes)
     this.#lastGap = undefined
-    this.#items.push({ broadcasts, bytes, done })
+    this.#items.push({ broadcasts, bytes, arrivedMs: nowMs, done })
     this.#start()
   }
 
@@ -92,7 +93,7 @@ export class Inbox {
       }
       const batches = this.#takeBatches()
       const all = batches.length === 1 ? item.broadcasts : batches.flatMap(({ broadcasts }) => broadcasts)
-      const counts = yield* new FanOut(this.#listeners, all).run()
+      const counts = yield* new FanOut(this.#listeners, all, (sinceMs) => countBefore(batches, sinceMs)).run()
       let first = 0
       for (const { broadcasts, bytes, done } of batches) {
         this.#hold(-bytes)
@@ -115,4 +116,14 @@ export class Inbox {
     }
     return batches
   }
+}
+
+/** How many of the broadcasts had arrived before this time. */
+function countBefore(batches: readonly Batch[], timeMs: number): number {
+  let count = 0
+  for (const { broadcasts, arrivedMs } of batches) {
+    if (arrivedMs >= timeMs) break
+    count += broadcasts.length
+  }
+  return count
 }

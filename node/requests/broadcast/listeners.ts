@@ -22,7 +22,8 @@ const CACHED_CHANNELS_MAX = 1_024
 
 export class Listeners {
   /**
-   * The time at which each listener was added. A listener is not told about missed broadcasts from before that time.
+   * The time at which each listener was added. A listener neither gets the broadcasts that reached the node before that
+   * time, nor is it told about those that were missed.
    */
   readonly #since = new Map<BroadcastListener, number>()
   readonly #byName: Record<ListenerKind, Map<string, Set<BroadcastListener>>> = {
@@ -83,6 +84,11 @@ export class Listeners {
 
   has(listener: BroadcastListener): boolean {
     return this.#since.has(listener)
+  }
+
+  /** When the listener was added. It must not have ended. */
+  sinceMsOf(listener: BroadcastListener): number {
+    return this.#since.get(listener)!
   }
 
   find(channel: string, isShard: boolean): Matches {
