@@ -18,7 +18,9 @@ export const search = {
           ...(text.match(/[a-z\d]+(?:[-_][a-z\d]+)+/gi) ?? []),
         ],
         // A reader may paste a whole command, while the table of commands leaves out the program's name.
-        processTerm: (term: string): string | null => (/^meshmq$/i.test(term) ? null : term.toLowerCase()),
+        // A search for a prefix finds `queues` by `queue`, but not `retries` by `retry`.
+        processTerm: (term: string): string | null =>
+          /^meshmq$/i.test(term) ? null : term.toLowerCase().replace(/ies$/, 'y'),
       },
       searchOptions: {
         combineWith: 'AND',
@@ -26,7 +28,9 @@ export const search = {
         // The row or section that is about a word comes before those that mention it.
         boostDocument: (url: string, term: string, { title }: { title: string }): number => {
           if (/\/(CHANGELOG|docs\/upgrade\/|docs\/PROTOCOL|bench\/|jepsen-lite\/|examples\/.)/.test(url)) return 0.3
-          if (!title.toLowerCase().includes(term)) return /\/docs\/api\//.test(url) ? 0.3 : 1
+          const subject = title.toLowerCase().replaceAll(/ies\b/g, 'y')
+          if (!subject.includes(term)) return /\/docs\/api\//.test(url) ? 0.3 : 1
+          if (/\/docs\/(guide|operations)\//.test(url)) return 3
           return /\/docs\/reference\/(errors|cli)\./.test(url) ? 4 : 2
         },
       },

@@ -73,8 +73,9 @@ it.each([
   ['a code that many pages mention', 'LimitExceeded', 'docs/reference/errors.html', 'LimitExceeded'],
   ['an option of the SDK', 'maxAttempts', 'docs/api/meshmq.html', 'maxAttempts'],
   ['an option of nodes', 'heapBudgetBytes', 'docs/api/node.html', 'heapBudgetBytes'],
+  ['a task', 'retry', 'docs/guide/retries.html', 'Retries'],
   ['a command', 'meshmq dlq redrive', 'docs/reference/cli.html', 'dlq ls, show, redrive'],
-])('a search for %s leads to its row', async (_, query, file, text) => {
+])('a search for %s leads to its row or heading', async (_, query, file, text) => {
   const page = await open('')
   const found = await search(page, query)
   expect(page.url().split('#')[0]).toBe(site + file)
