@@ -86,6 +86,9 @@ export const DELETES_QUEUE = 1
 /** Messages were in flight. A purge has spared them, and a deletion has dropped them without an event of their own. */
 export const HAS_IN_FLIGHT = 2
 export const SPARES_DELAYED = 4
+/** The messages were not purged, but have expired with their Redis key, or have moved into a key in memory. */
+export const EXPIRES = 8
+export const MOVES = 16
 
 export type ClientRow = readonly [session: number, name: string, user: string, protocol: string]
 

@@ -275,8 +275,10 @@ export class JournalRecorder implements Recorder {
     return this.#errorRow
   }
 
-  cleared(queue: Queue, which: 'ready' | 'waiting' | 'queue'): void {
+  cleared(queue: Queue, which: 'ready' | 'waiting' | 'queue', why?: 'expired' | 'moved'): void {
     if (!isRecorded(queue) || queue.length === 0) return
+    // A later push of this frame must not extend an event that comes before this one, or it would seem to be purged.
+    this.#publishTopic = -1
     let inFlight = queue.unsettled
     for (const consumer of which === 'queue' && inFlight > 0 ? queue.consumers.values() : []) {
       this.attempted(consumer, consumer.open.startRow, consumer.open.endRow, 'deleted')
@@ -285,6 +287,7 @@ export class JournalRecorder implements Recorder {
     const { block } = this
     const outcome =
       (which === 'queue' ? Format.DELETES_QUEUE : 0) |
+      (why === 'expired' ? Format.EXPIRES : why === 'moved' ? Format.MOVES : 0) |
       (inFlight > 0 ? Format.HAS_IN_FLIGHT : 0) |
       (which === 'ready' && queue.backlog.delayed + queue.backlog.blocked > 0 ? Format.SPARES_DELAYED : 0)
     const head = Format.CLEARED | (outcome << Format.DETAIL_SHIFT)

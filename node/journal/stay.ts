@@ -3,7 +3,7 @@
  * which a purge is taken as the end of a stay. Where they leave a doubt, the answer says less.
  */
 import type { Client, Copy } from './findings.ts'
-import { DELETES_QUEUE, HAS_IN_FLIGHT, type QueueRow, SPARES_DELAYED } from './format.ts'
+import { DELETES_QUEUE, EXPIRES, HAS_IN_FLIGHT, MOVES, type QueueRow, SPARES_DELAYED } from './format.ts'
 
 /** Where a message is in the log. A backfill gives it a further position. */
 export interface LogPosition {
@@ -29,8 +29,8 @@ export class Stay {
   #hasGap = false
   /** The first purge after the last event. */
   #purge: Purge | undefined
-  /** Whether `#purge` may have spared the message, which a later one has then dropped. */
-  #isAmbiguous = false
+  /** Set if `#purge` may have spared the message, which a later one has then dropped: the end that holds for all. */
+  #ambiguousEnd: Copy['end'] | undefined
 
   constructor(queue: QueueRow, at: LogPosition, arrivedMs: number) {
     this.queue = queue
@@ -45,8 +45,8 @@ export class Stay {
 
   /** An event shows that the message was still in the queue. */
   seen(): void {
-    this.#hasGap = this.#isAmbiguous = false
-    this.#purge = undefined
+    this.#hasGap = false
+    this.#purge = this.#ambiguousEnd = undefined
     this.isQueued = undefined
     for (const field of ['state', 'holder', 'heldSinceMs', 'heldAttempt'] as const) delete this.copy[field]
   }
@@ -61,7 +61,8 @@ export class Stay {
     // A message that was in flight at a purge has an event later, unless its queue is deleted first.
     const mayHaveHeld = bits & DELETES_QUEUE && bits & HAS_IN_FLIGHT && earlier! & HAS_IN_FLIGHT
     if (earlier === undefined) this.#purge = purge
-    else if (earlier & SPARES_DELAYED || mayHaveHeld) this.#isAmbiguous = true
+    else if (earlier & SPARES_DELAYED || mayHaveHeld)
+      this.#ambiguousEnd = (this.#ambiguousEnd ?? endOf(earlier)) === endOf(bits) ? endOf(bits) : 'unknown'
     if (bits & DELETES_QUEUE || (bits & (HAS_IN_FLIGHT | SPARES_DELAYED)) === 0) this.vanish()
   }
 
@@ -69,7 +70,8 @@ export class Stay {
   vanish(): void {
     const purge = this.#purge
     if (this.#hasGap || purge === undefined) this.close('unknown')
-    else if (this.#isAmbiguous) this.close('purged')
+    else if (this.#ambiguousEnd !== undefined) this.close(this.#ambiguousEnd)
+    else if (endOf(purge.bits) !== 'purged') this.close(endOf(purge.bits), purge.atMs, purge.by)
     else this.close('purged', purge.atMs, purge.by, purge.bits & DELETES_QUEUE ? 'deleted' : undefined)
   }
 
@@ -78,4 +80,8 @@ export class Stay {
     this.isOpen = false
     Object.assign(this.copy, { end }, endedMs !== undefined && { endedMs }, by && { by }, reason && { reason })
   }
+}
+
+function endOf(bits: number): Copy['end'] {
+  return bits & EXPIRES ? 'expired' : bits & MOVES ? 'moved' : 'purged'
 }

@@ -16,6 +16,7 @@ import { clearKeyTtl } from '../delivery/transient.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import { AbsentQueue } from '../state/exchanges.ts'
+import type { ClearingCause } from '../state/objects/recorder.ts'
 import { markCreated } from '../state/policies/pending.ts'
 import { protectionRejection } from '../state/protection.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
@@ -101,8 +102,8 @@ export function resumeExpiry(state: State, queue: Queue): void {
  * Frees the queue's name and bindings and drops its messages at once. Its consumers get nothing more, and deferred work
  * cancels them.
  */
-export function deleteQueue(state: State, queue: Queue): void {
-  state.recorder?.cleared(queue, 'queue')
+export function deleteQueue(state: State, queue: Queue, why?: ClearingCause): void {
+  state.recorder?.cleared(queue, 'queue', why)
   countSettings(state, queue, -1)
   // Clear the policies, since a replica restored from a checkpoint has none for a deleted queue.
   queue.policies = undefined
@@ -156,11 +157,11 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
 }
 
 /** Drops the messages that are neither in flight nor delayed. */
-export function purgeReady(state: State, queue: Queue): void {
+export function purgeReady(state: State, queue: Queue, why?: ClearingCause): void {
   const { backlog } = queue
   state.totals.dropped += backlog.ready + backlog.possiblePoison
   state.workUnits += backlog.keyRows
-  state.recorder?.cleared(queue, 'ready')
+  state.recorder?.cleared(queue, 'ready', why)
   dropJobs(state, queue, ['waiting'])
   backlog.clearReady()
   afterPurge(state, queue)

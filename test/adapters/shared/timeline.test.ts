@@ -192,6 +192,31 @@ describe('Redis', () => {
     expect((await only(popped!)).publisher!.name).toMatch(/celery|redis/i)
   })
 
+  it('DEL between two pushes of a transaction ends only the first element', async () => {
+    await sdk.queue(name).declare()
+    await redisAt(mesh()).multi().rpush(name, 'old').del(name).rpush(name, 'new').exec()
+    const [{ id }] = (await sdk.queue(name).list()).messages as [never]
+    expect(await stays(id)).toEqual([[`${name} [] queued`]])
+  })
+
+  it('the elements of a list that expires have expired', async () => {
+    const redis = redisAt(mesh())
+    await redis.rpush(name, 'a')
+    const [{ id }] = (await sdk.queue(name).list()).messages as [never]
+    await redis.pexpire(name, 1)
+    await eventually(async () => (await redis.exists(name)) === 0)
+    expect(await stays(id)).toEqual([[`${name} [] expired`]])
+  })
+
+  it('the elements of a list that becomes a key in memory have moved', async () => {
+    const redis = redisAt(mesh())
+    await redis.rpush(name, 'a', 'c')
+    const [{ id }] = (await sdk.queue(name).list()).messages as [never]
+    await redis.linsert(name, 'BEFORE', 'c', 'b')
+    expect(await redis.lrange(name, 0, -1)).toEqual(['a', 'b', 'c'])
+    expect(await stays(id)).toEqual([[`${name} [] moved`]])
+  })
+
   it('an entry is in its stream', async () => {
     await redisAt(mesh()).xadd(name, '*', 'a', 'b')
     const [{ id }] = (await Array.fromAsync(sdk.stream(name).read({ follow: false }))) as [never]

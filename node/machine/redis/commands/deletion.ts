@@ -42,7 +42,7 @@ function removeKey(context: ApplyContext, session: Session, name: string, event:
   const result = kind === 'stream' ? deleteStream(context, session, { stream: name }) : undefined
   if (result !== undefined && 'code' in result) return rejected(result)
   if (queue !== undefined) {
-    if (state.rules.sharesKeyNames) purgeReady(state, queue)
+    if (state.rules.sharesKeyNames) purgeReady(state, queue, event === 'expired' ? event : undefined)
     else purgeQueue(state, queue)
     resetIfEmpty(state, queue)
     if (isIdleList(state, queue) && state.blockedPops.countOn(name) === 0) deleteQueue(state, queue)

@@ -170,7 +170,7 @@ function finish(
     wasList: value.type === 'list',
   }
   return commitDraft(context, session, draft, () => {
-    if (object instanceof Queue) deleteQueue(context.state, object)
+    if (object instanceof Queue) deleteQueue(context.state, object, 'moved')
     else deleteStream(context, session, { stream: name })
     context.effects.push({
       type: 'audited',

@@ -29,6 +29,9 @@ export type DeliveryEnd =
 /** Why messages leave a queue. A `cancelled` job was removed with its flow's parent, by an earlier call. */
 export type Departure = FlowOutcome | 'moved' | 'purged' | 'cancelled'
 
+/** Why a Redis list is emptied, if that is no purge: its key has expired, or its elements have moved into memory. */
+export type ClearingCause = 'expired' | 'moved'
+
 /** `hasMore` means that the messages may enter further queues or streams later. */
 export type RecordedRecipients = Pick<Route, 'queues' | 'streams'> & { readonly hasMore?: boolean }
 
@@ -55,5 +58,5 @@ export interface Recorder {
   attempted(consumer: Consumer, firstRow: number, endRow: number, how: DeliveryEnd, error?: ErrorLocation): void
   left(queue: Queue, range: RecordedRange, why: Departure): void
   /** The queue is about to drop its ready messages, all that are not in flight, or all with itself. */
-  cleared(queue: Queue, which: 'ready' | 'waiting' | 'queue'): void
+  cleared(queue: Queue, which: 'ready' | 'waiting' | 'queue', why?: ClearingCause): void
 }
