@@ -100,7 +100,8 @@ export class History {
     const how = Format.deliveryEnds[outcome]!
     if (how === 'unhandled') return
     const endsStay = how === 'acked' || how === 'dropped' || how === 'deleted'
-    const error = endsStay ? null : (table()[words[at + Format.DETAIL]!] as string | null)
+    const error =
+      endsStay || !this.#sight.seesErrors(queue) ? null : (table()[words[at + Format.DETAIL]!] as string | null)
     const number = head >>> Format.ATTEMPT_SHIFT
     this.#addAttempt(stay, { attempt: number, ...attempt, outcome: attemptOutcomes[how], ...(error && { error }) })
     if (how === 'deleted') stay.close('purged', atMs, clientAt(Format.DETAIL), 'deleted')

@@ -16,6 +16,11 @@ export class Sight {
     )
   }
 
+  /** The errors of a dead-letter queue's consumers need the permission for that queue, and not only for the origin. */
+  seesErrors(row: QueueRow): boolean {
+    return row.origin === undefined || this.#viewer.seesCopy(row, undefined)
+  }
+
   /** Whether a message with these recipients is shown, wherever it goes later. */
   seesPublish(table: Table, recipients: number): boolean {
     const row = table[recipients] as QueueRow | StreamRow | readonly number[]

@@ -228,6 +228,41 @@ describe('permissions', () => {
     expect(await stays(id, denied)).toEqual([])
   })
 
+  it("hide the dead letters of a denied stream's group, also once the group is deleted", async () => {
+    const stream = worker.stream('salaries')
+    await stream.declare({ retention: 'forever' })
+    await stream.group('g').declare()
+    const { id } = await stream.append('salaries', 1)
+    await (await stream.group('g').receive())[0]!.reject()
+    await stream.group('g').delete()
+    const denied = await userWith('denied', { read: ['*.g'] }, { denied: { read: ['salaries'] } })
+    expect((await stays(id))[0]).toContain(`${DEAD} queued`)
+    expect(await stays(id, denied)).toEqual([])
+  })
+
+  it("hide the errors of a dead-letter queue's handler from those who may not read that queue", async () => {
+    await worker.queue('failures').declare()
+    await worker.queue('mail').declare({ deadLetter: 'failures' })
+    const { id } = await shop.queue('mail').send(1)
+    await (await next(worker.queue('mail'))).reject({ error: 'no such address' })
+    await (await next(worker.queue('failures'))).reject({ error: 'db-7.internal is down' })
+    const errors = async (client: Client) =>
+      (await client.timeline(id)).messages[0]!.copies.flatMap(({ attempts }) => attempts.map(({ error }) => error))
+    const [own, foreign] = [expect.stringContaining('address'), expect.stringContaining('db-7')]
+    expect(await errors(operator)).toEqual([own, foreign])
+    expect(await errors(await userWith('mailer', { read: ['mail'] }))).toEqual([own, undefined])
+  })
+
+  it("keep a service's latest error from customers, although they may call it and observe", async () => {
+    await worker.respond('price', ({ body }) => Promise.reject(new Error(`no price for ${body}`)))
+    const rights = { observe: true, publish: ['price'], read: ['inbox.{{sub}}'] }
+    await operator.admin.setUser('customer', { rights, trust: { 'shop:aud=web': true } })
+    const page = (sub: string) => named('page', { user: 'customer', claims: { sub } })
+    await expect((await page('ann')).request('price', "ann's medicine")).rejects.toThrow()
+    expect(JSON.stringify(await operator.admin.services())).toContain('medicine')
+    expect(JSON.stringify(await (await page('bob')).admin.services())).not.toContain('medicine')
+  })
+
   it("give a customer no names but its own, and nothing of the backend's queues", async () => {
     const rights = { read: ['inbox.{{sub}}'], write: ['orders', 'inbox.{{sub}}'] }
     await operator.admin.setUser('customer', { rights, trust: { 'shop:aud=web': true } })

@@ -67,7 +67,10 @@ function viewerOf({ machine, session, permissions }: QueryContext): Viewer {
   }
   return {
     seesCopy: (place, origin) =>
-      reads(place) || (origin !== undefined && machine.queues.keepsDeadLetters(place.queue) && reads(origin)),
+      reads(place) ||
+      (origin !== undefined &&
+        machine.queues.keepsDeadLetters(place.queue) &&
+        permissions.seesOrigin(origin.queue, origin.owner?.user)),
     seesStream: (stream) => session.may('read stream', stream),
     seesUnrouted: isAdmin,
     // `shownClient` needs the users.

@@ -27,11 +27,13 @@ export const responderQueries = {
     isSerial: true,
     async answer(query, { node, session }) {
       const page = await node.services.page(query)
-      // An error may quote a request, so `observe` is not enough to read it.
+      // An error may quote a request, so `observe` is not enough to read it. A customer does not even get the errors
+      // of its own requests (customer-view.ts).
+      const seesErrors = (topic: string) =>
+        session.may('respond', topic) || (!session.isCustomer && session.may('publish', topic))
       const visible = <Figures extends RequestFigures>(figures: Figures) => {
         const { lastError, ...others } = figures
-        const topic = lastError?.topic
-        return topic === undefined || session.may('publish', topic) || session.may('respond', topic) ? figures : others
+        return lastError === undefined || seesErrors(lastError.topic) ? figures : others
       }
       const services = page.services.map((each) => ({ ...visible(each), instances: each.instances.map(visible) }))
       return { ...page, services }
