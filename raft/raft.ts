@@ -23,6 +23,7 @@ import {
   notifyRemoved,
 } from './roles/membership-change.ts'
 import { beginTransfer } from './roles/transfer.ts'
+import { Outbox } from './state/outbox.ts'
 import { RaftState } from './state/state.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 
@@ -350,7 +351,8 @@ export class Raft {
     const hardState = this.#takeHardState(entries.length > 0)
     const { term, log } = state
     const hasWrite = reset !== undefined || hardState !== undefined || entries.length > 0
-    const { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss } = state.outbox.take()
+    const { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss } = state.outbox
+    state.outbox = new Outbox()
     return {
       reset,
       hardState,

@@ -1,7 +1,7 @@
 /** The options of a published message, and their conversion to the attributes that the cluster reads. */
 import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
-import { DedupMode, dedupOptionOf, type MessageAttributes } from '../../wire/message/attributes.ts'
+import { DedupMode, dedupOptionOf, type MessageAttributes, queueRequired } from '../../wire/message/attributes.ts'
 import { checkText } from '../../wire/model/name-checks.ts'
 import { delay, flag, positive, time, wholeNumber } from '../base/option-values.ts'
 
@@ -177,5 +177,3 @@ export function orderKeysOf(attributes: MessageAttributes | undefined): string[]
 function dedupWindowMs(dedupMs: number | undefined): number {
   return delay('dedupMs', positive('dedupMs', dedupMs, defaults.dedupMs), limits.dedupMsMax)
 }
-
-const queueRequired: MessageAttributes = { requireQueue: 1 }

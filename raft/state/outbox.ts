@@ -48,16 +48,4 @@ export class Outbox {
     if (needsSync(message)) this.messagesAfterSync.push(message)
     else this.messages.push(message)
   }
-
-  take(): Omit<Outbox, 'isEmpty' | 'post' | 'take'> {
-    const { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss } = this
-    this.messages = []
-    this.messagesAfterSync = []
-    this.reads = []
-    this.loads = []
-    this.install = undefined
-    this.trusted = 0
-    this.dataLoss = undefined
-    return { messages, messagesAfterSync, reads, loads, install, trusted, dataLoss }
-  }
 }

@@ -52,7 +52,8 @@ export class RaftState {
   readonly log: RaftLog
   readonly memberships = new MembershipHistory()
   readonly timer: ElectionTimer
-  readonly outbox = new Outbox()
+  /** Each `Ready` takes the outbox's contents, and leaves a new outbox. */
+  outbox = new Outbox()
 
   #term: Term
   /** The id of the node that got this node's vote in the current term; '' if none did. It is constant once set. */

@@ -24,6 +24,7 @@ import {
   type CommonAttributes,
   type MessageAttributes,
 } from '../message/attributes.ts'
+import { HAS_PROPERTIES } from '../message/layout.ts'
 import { countedSizeInVersion4, countedSizeOf, markUnchecked, mayBeAmqp } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
 import { readKeyWrite } from '../model/stream.ts'
@@ -331,6 +332,14 @@ export class PublishFrame {
     return this.#messages + (i === 0 ? 0 : this.#end(i - 1))
   }
 
+  /** Skips the messages without properties from `i` on. Returns the first that may have some, or else `end`. */
+  skipPlain(i: number, end: number): number {
+    let next = i
+    for (let at = this.offsetOf(i); next < end && (this.#bytes[at]! & HAS_PROPERTIES) === 0; next++)
+      at = this.#messages + this.#end(next)
+    return next
+  }
+
   /** The offset of the key or `dedupId` of message `i`, as two bytes of length and then UTF-8. 0 if it has none. */
   textOffsetOf(i: number, isKey: boolean): number {
     return this.#attributes?.textOffsetOf(i, isKey) ?? 0
@@ -526,8 +535,8 @@ export class PublishFrame {
   /** Applies `markUnchecked` to each message. The frame need not be valid, but must be all of its bytes. */
   markUnchecked(): void {
     if (this.isStoredBatch || this.#messages > this.#bytes.length) return
-    for (let i = 0, start = 0; i < this.count; start = this.#end(i++))
-      if (mayBeAmqp(this.#bytes, this.#messages + start)) markUnchecked(this.message(i))
+    for (let i = this.skipPlain(0, this.count); i < this.count; i++)
+      if (mayBeAmqp(this.#bytes, this.offsetOf(i))) markUnchecked(this.message(i))
   }
 
   /** The bytes of message `i` that count toward `maxBytes` of its queues. */

@@ -84,6 +84,9 @@ export function dedupOptionOf(mode: number): string {
 type OwnAttribute = 'key' | 'priority' | 'dedupId'
 export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 
+/** The attributes of a publish without options. Writers and readers share this object, and skip all other attributes. */
+export const queueRequired: MessageAttributes = { requireQueue: 1 }
+
 const DEADLINE_MS_MAX = Number.MAX_SAFE_INTEGER - 1
 
 type AttributeName = keyof MessageAttributes
@@ -122,8 +125,6 @@ const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
 const TEXTS_HEADER_BYTES = 4
 
-const noColumns = Object.fromEntries(names.map((name) => [name, 0])) as Record<AttributeName, number>
-
 /** The bit mask of all attributes that this release knows. */
 export const ATTRIBUTE_BITS = 2 ** names.length - 1
 
@@ -142,6 +143,7 @@ const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as
 /** The bit mask of the attributes that decide a message's place in a queue. */
 export const ORDERING_BITS = (1 << indexes.key) | (1 << indexes.priority)
 
+const REQUIRE_QUEUE_BIT = 1 << indexes.requireQueue
 export const DELAY_BIT = 1 << indexes.delayMs
 export const DEADLINE_BIT = 1 << indexes.deadlineMs
 
@@ -170,6 +172,7 @@ export class AttributeWriter {
 
   /** The attributes are read one by one, since a loop over their names would take several times as long. */
   add(message: number, attributes: MessageAttributes): void {
+    if (attributes === queueRequired) return this.#put(message, indexes.requireQueue, 2)
     const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs, stream, keyWrite } = attributes
     if (ttlMs !== undefined) this.#put(message, indexes.ttlMs, ttlMs + 1)
     if (delayMs !== undefined) this.#put(message, indexes.delayMs, delayMs + 1)
@@ -252,18 +255,41 @@ export class AttributeWriter {
   }
 }
 
+/** The columns of all frames with the same attribute bits. */
+interface Layout {
+  readonly bits: number
+  readonly names: readonly AttributeName[]
+  /** The number of each attribute's column, from 1 on. It is 0 if no message has the attribute. */
+  readonly columns: Readonly<Record<AttributeName, number>>
+  /** The columns that `isAlike` compares: those of all attributes but key, priority and `dedupId`. */
+  readonly common: readonly number[]
+  readonly hasTexts: boolean
+}
+
+const LAYOUTS_MAX = 256
+const layouts = new Map<number, Layout>()
+
+function addLayout(bits: number): Layout {
+  const used = names.filter((_, i) => (bits & (1 << i)) !== 0)
+  const columns = Object.fromEntries(names.map((name) => [name, used.indexOf(name) + 1])) as Layout['columns']
+  const { key, priority, dedupId, ...others } = columns
+  const common = Object.values(others).filter((column) => column > 0)
+  const layout = { bits, names: used, columns, common, hasTexts: used.some((name) => types[name].isText) }
+  if (layouts.size === LAYOUTS_MAX) layouts.clear()
+  layouts.set(bits, layout)
+  return layout
+}
+
 /** The attributes of a frame, read in place. Only `isValid` may be called for a frame that was not validated. */
 export class AttributeReader {
   /** The offset in the frame at which the attributes and their strings end. */
   readonly end: number
   readonly #bytes: Uint8Array
   readonly #view: DataView
+  readonly #start: number
   readonly #count: number
-  readonly #names: readonly AttributeName[]
-  /** Where each attribute's values begin in the frame, or 0 if no message has the attribute. */
-  readonly #columns: Record<AttributeName, number> = { ...noColumns }
-  /** Where the values begin that `isAlike` compares: those of all attributes but key, priority and `dedupId`. */
-  readonly #common: readonly number[]
+  readonly #layout: Layout
+  readonly #columns: Layout['columns']
   readonly #textsAt: number
   /** The offsets of the attribute strings that were located so far. The last item is where the next string begins. */
   #textStarts: number[]
@@ -273,17 +299,12 @@ export class AttributeReader {
   constructor(bytes: Uint8Array, view: DataView, start: number, count: number, bits: number) {
     this.#bytes = bytes
     this.#view = view
+    this.#start = start
     this.#count = count
-    this.#names = names.filter((_, i) => (bits & (1 << i)) !== 0)
-    let columnsEnd = start
-    let hasTexts = false
-    for (const name of this.#names) {
-      this.#columns[name] = columnsEnd
-      columnsEnd += VALUE_BYTES * count
-      hasTexts ||= types[name].isText === true
-    }
-    const { key, priority, dedupId, ...common } = this.#columns
-    this.#common = Object.values(common).filter((column) => column > 0)
+    this.#layout = layouts.get(bits) ?? addLayout(bits)
+    const { names, columns, hasTexts } = this.#layout
+    this.#columns = columns
+    const columnsEnd = start + VALUE_BYTES * count * names.length
     this.#textsAt = columnsEnd + (hasTexts ? TEXTS_HEADER_BYTES : 0)
     this.#textStarts = [this.#textsAt]
     const isTruncated = this.#textsAt > view.byteLength
@@ -292,7 +313,7 @@ export class AttributeReader {
 
   /** Whether the two messages have the same attributes, apart from key, priority and `dedupId`. */
   isAlike(message: number, other: number): boolean {
-    for (const column of this.#common) if (!this.#isSameIn(column, message, other)) return false
+    for (const column of this.#layout.common) if (!this.#isSameIn(column, message, other)) return false
     return true
   }
 
@@ -305,8 +326,12 @@ export class AttributeReader {
   }
 
   #isSameIn(column: number, message: number, other: number): boolean {
-    const value = this.#view.getFloat64(column + VALUE_BYTES * message, true)
-    return value === this.#view.getFloat64(column + VALUE_BYTES * other, true)
+    const at = this.#offsetOf(column, message)
+    return this.#view.getFloat64(at, true) === this.#view.getFloat64(at + VALUE_BYTES * (other - message), true)
+  }
+
+  #offsetOf(column: number, message: number): number {
+    return this.#start + VALUE_BYTES * ((column - 1) * this.#count + message)
   }
 
   of(message: number): MessageAttributes {
@@ -335,7 +360,8 @@ export class AttributeReader {
   }
 
   /** Returns the attributes of a message without key, priority and `dedupId`, which is faster than `of`. */
-  commonOf(message: number) {
+  commonOf(message: number): CommonAttributes {
+    if (this.#layout.bits === REQUIRE_QUEUE_BIT && this.#numberIn(1, message) === 1) return queueRequired
     const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream, keyWrite } = this.#columns
     return {
       ttlMs: this.#numberIn(ttlMs, message),
@@ -363,7 +389,7 @@ export class AttributeReader {
   renewDeadline(message: number, deadlineMs: number): void {
     const column = this.#columns.deadlineMs
     if (this.#numberIn(column, message) !== undefined)
-      this.#view.setFloat64(column + VALUE_BYTES * message, encodeDeadline(deadlineMs), true)
+      this.#view.setFloat64(this.#offsetOf(column, message), encodeDeadline(deadlineMs), true)
   }
 
   get isOrdered(): boolean {
@@ -412,7 +438,8 @@ export class AttributeReader {
   }
 
   #numberIn(column: number, message: number): number | undefined {
-    const value = column === 0 ? 0 : this.#view.getFloat64(column + VALUE_BYTES * message, true)
+    if (column === 0) return undefined
+    const value = this.#view.getFloat64(this.#offsetOf(column, message), true)
     return value === 0 ? undefined : value - 1
   }
 
@@ -437,10 +464,10 @@ export class AttributeReader {
     } catch {
       return false
     }
-    for (const name of this.#names) {
+    let at = this.#start
+    for (const name of this.#layout.names) {
       const max = types[name].isText ? texts : (name === 'ttlMs' ? ttlMsMax : types[name].max) + 1
-      const end = this.#columns[name] + VALUE_BYTES * this.#count
-      for (let at = this.#columns[name]; at < end; at += VALUE_BYTES) {
+      for (const end = at + VALUE_BYTES * this.#count; at < end; at += VALUE_BYTES) {
         const value = this.#view.getFloat64(at, true)
         if (!Number.isInteger(value) || value < 0 || value > max) return false
       }

@@ -88,7 +88,7 @@ export class PartitionReader {
   /** The pending reads of log entries from disk or from a peer, by log index, so that repeated queries share them. */
   readonly #entries = new Map<number, Promise<Entry | undefined>>()
   readonly #watch = new PartitionWatch(() => this.#options.replica.machine.streams)
-  #messageReader: MessageReader | undefined
+  #messageReader: WeakRef<MessageReader> | undefined
 
   constructor(options: PartitionReaderOptions, writes = new WriteScheduler(options.clock)) {
     this.#options = options
@@ -379,13 +379,15 @@ export class PartitionReader {
   }
 
   /**
-   * The reads of one turn share a reader, since it remembers the last frame. That frame may have a message for each of
-   * thousands of clients. The reader is dropped after the turn, because it keeps the frame's entry in memory.
+   * Reads share a reader, since it remembers the last frame. That frame may have a message for each of thousands of
+   * clients. The reference is weak, because the reader keeps the frame's entry in memory.
    */
   #sharedMessageReader(): MessageReader {
-    if (this.#messageReader === undefined) this.#options.clock.defer(() => (this.#messageReader = undefined))
-    this.#messageReader ??= new MessageReader()
-    return this.#messageReader
+    const known = this.#messageReader?.deref()
+    if (known !== undefined) return known
+    const reader = new MessageReader()
+    this.#messageReader = new WeakRef(reader)
+    return reader
   }
 
   #isLost(index: number): boolean {
