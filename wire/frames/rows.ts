@@ -13,6 +13,8 @@ export type RowFrameKind = {
   [K in keyof SessionFrames]: SessionFrames[K] extends Rows ? K : never
 }[keyof SessionFrames]
 
+const SMALL_BYTES_MAX = 1024
+
 const writer = new TokenWriter()
 
 /**
@@ -48,15 +50,19 @@ export function isRows(value: unknown): value is unknown[][] {
  * report errors.
  */
 function writeRows(rows: Rows): boolean {
-  writer.expect(likelyBytes(rows))
+  // Growing the buffer would copy what is written. One row is measured only if it has a large field.
+  const isSingle = rows.length === 1
+  if (!isSingle) writer.expect(likelyBytes(rows))
   writer.arrayHeader(rows.length)
   for (const row of rows) {
     writer.arrayHeader(row.length)
     for (const field of row) {
       if (typeof field === 'string') writer.string(field)
       else if (typeof field === 'number') writer.number(field)
-      else if (field instanceof Uint8Array) writer.binary(field)
-      else if (field === null || typeof field === 'boolean') writer.literal(field)
+      else if (field instanceof Uint8Array) {
+        if (isSingle && field.length > SMALL_BYTES_MAX) writer.expect(likelyBytes([row.slice(row.indexOf(field))]))
+        writer.binary(field)
+      } else if (field === null || typeof field === 'boolean') writer.literal(field)
       else {
         writer.undo()
         return false

@@ -23,8 +23,9 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
  * an object without any prototype as a slow dictionary.
  */
 const NO_MEMBERS = Object.freeze(Object.create(null))
-/** Short ASCII strings, such as the names of fields, by a hash of their bytes. A lookup is faster than the decoder. */
-const recentTexts = new Array<string>(1024).fill('')
+const RECENT_BITS = 10
+/** Short ASCII strings, such as the names of fields, by some of their bytes. A lookup is faster than the decoder. */
+const recentTexts = new Array<string>(2 ** RECENT_BITS).fill('')
 const RECENT_BYTES_MAX = 32
 const MALFORMED = Symbol('malformed')
 type Parsed = Value | typeof MALFORMED
@@ -65,8 +66,8 @@ class Reader {
   }
 
   value(depth: number): Parsed {
-    if (!this.#has(1) || depth > DEPTH_MAX) return MALFORMED
-    const tag = this.#view.getUint8(this.#at++)
+    if (this.#at >= this.#end || depth > DEPTH_MAX) return MALFORMED
+    const tag = this.#bytes[this.#at++]!
     if (tag < 0x80) return tag
     if (tag < 0x90) return this.#map(tag & 0x0f, depth)
     if (tag < 0xa0) return this.#array(tag & 0x0f, depth)
@@ -192,18 +193,19 @@ function decodeText(bytes: Uint8Array, at: number, size: number): Parsed {
 }
 
 function shortText(bytes: Uint8Array, at: number, size: number): Parsed {
-  let hash = size
-  for (let i = at; i < at + size; i++) {
-    if (bytes[i]! >= 0x80) return decodeText(bytes, at, size)
-    hash = (Math.imul(hash, 31) + bytes[i]!) | 0
-  }
-  const slot = hash & (recentTexts.length - 1)
+  if (size === 0) return ''
+  // Names that are numbered differ in their last bytes.
+  const last = at + size - 1
+  const sample =
+    bytes[at]! ^ (bytes[last - (size >> 1)]! << 8) ^ (bytes[last - (size > 1 ? 1 : 0)]! << 16) ^ (bytes[last]! << 24)
+  const slot = Math.imul(sample + size, 0x9e3779b1) >>> (32 - RECENT_BITS)
   const recent = recentTexts[slot]!
   let same = 0
   if (recent.length === size) while (same < size && recent.charCodeAt(same) === bytes[at + same]) same++
-  if (same === size && recent.length === size) return recent
-  const text = decodeText(bytes, at, size) as string
-  recentTexts[slot] = text
+  if (same === size) return recent
+  const text = decodeText(bytes, at, size)
+  // Only ASCII has a character for each byte.
+  if (typeof text === 'string' && text.length === size) recentTexts[slot] = text
   return text
 }
 
