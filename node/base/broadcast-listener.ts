@@ -26,6 +26,8 @@ export interface BroadcastListener {
 }
 
 export interface ListeningClient {
+  /** True while `deliver` would refuse any message. */
+  readonly isCongested?: boolean
   mayRead(channel: string): boolean
   /** Sends the messages, or returns false if the client reads too slowly to get them. */
   deliver(batch: ListenerBatch, listeners: readonly BroadcastListener[]): boolean

@@ -197,3 +197,45 @@ it('Clients of the SDK share a frame if their listeners have the same number, un
   const frames = sockets.map(({ sent }) => sent[1]!)
   expect(frames.map((frame) => frames.indexOf(frame))).toEqual([0, 0, 2, 3])
 })
+
+it("A burst to many listeners does not hold up another sender's broadcast, nor stop its socket", async () => {
+  const { node, budgets, nextTurn, finish } = cluster()
+  const [client] = listening(node, 100, 'a', 'b')
+  const [bursting, paused] = [{}, [] as string[]]
+  const counts = Promise.all(upTo(200).map((n) => node.send('a', false, new Uint8Array(MIB / 4).fill(n), bursting)))
+  while (client!.got.length < 40) await nextTurn()
+  const before = client!.got.length
+  const socket = Object.assign(new FakeSocket(), { pause: () => paused.push('paused') })
+  new ClientBroadcasts(sessionOn(socket), node).handle(['send', 1, 'b', Uint8Array.of(0)])
+  await finish()
+  expect(client!.got.indexOf('b 0') - before).toBeLessThan(16)
+  expect(client!.got.filter((each) => each !== 'b 0')).toEqual(upTo(200).map((n) => `a ${n}`))
+  expect([paused, await counts, budgets[0]!.bytes]).toEqual([[], upTo(200).map(() => 100), 0])
+})
+
+it('The burst of a connection that has closed stays ahead of what its client sends on the next one', async () => {
+  const { node, finish } = cluster()
+  const [client] = listening(node, 10, 'a')
+  const onClose: (() => void)[] = []
+  const socket = Object.assign(new FakeSocket(), { onClose: (callback: () => void) => void onClose.push(callback) })
+  const sender = new ClientBroadcasts(sessionOn(socket), node)
+  for (const n of upTo(5)) sender.handle(['send', n, 'a', new Uint8Array(MIB).fill(n)])
+  for (const callback of onClose) callback()
+  new ClientBroadcasts(sessionOn(new FakeSocket()), node).handle(['send', 5, 'a', Uint8Array.of(5)])
+  await finish()
+  expect(client!.got).toEqual(upTo(6).map((n) => `a ${n}`))
+})
+
+it.each([20 * MIB, 0])('A client with %i unread bytes costs no work for the messages that it misses', async (bytes) => {
+  const { node, nextTurn } = cluster()
+  const socket = new FakeSocket()
+  const stalled = new ClientBroadcasts(sessionOn(socket), node)
+  for (const n of upTo(1_000)) stalled.handle(['listen', n, '#'])
+  await turn()
+  socket.bufferedBytes = bytes
+  const counts = Promise.all(upTo(1_000).map(() => node.send('a', false, Uint8Array.of(1))))
+  for (const _ of upTo(20)) await nextTurn()
+  expect(node.metrics.missed + node.metrics.delivered).toBe(1_000_000)
+  expect(node.metrics.delivered > 0).toBe(bytes === 0)
+  expect(await counts).toEqual(upTo(1_000).map(() => 1_000))
+})

@@ -4,7 +4,7 @@
  * batches are numbered and never repeated, and a node that finds a gap tells its listeners.
  *
  * A node replies when it has delivered the batch (inbox.ts), and only a window of bytes may be unanswered. So senders go
- * no faster than the slowest node's fan-out.
+ * no faster than the slowest node's fan-out. Each sender also has a window of its own (sender-window.ts).
  */
 
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
@@ -19,6 +19,7 @@ import { inSlices } from '../../base/time-slice.ts'
 import type { Mesh } from '../../peers/mesh.ts'
 import { heldBytesOf, Inbox } from './inbox.ts'
 import { Listeners } from './listeners.ts'
+import { SenderWindow } from './sender-window.ts'
 
 /** The interval of the empty batches for nodes that have missed a deadline, milliseconds. */
 const PROBE_MS = 250
@@ -61,11 +62,18 @@ type Payload = { readonly call: number } & (
   | { readonly delivering: readonly [first: number, last: number] }
 )
 
-interface Outgoing {
-  readonly broadcast: Broadcast
+/** What is kept of a broadcast until its answer. */
+interface Unanswered {
+  readonly sender: object
   readonly bytes: number
   readonly resolve: (count: number) => void
 }
+
+interface Outgoing extends Unanswered {
+  readonly broadcast: Broadcast
+}
+
+const newWindow = () => new SenderWindow<Outgoing>()
 
 interface Call {
   readonly awaited: Set<string>
@@ -91,6 +99,10 @@ export class Broadcasts {
   readonly #options: BroadcastsOptions
   readonly #listeners = new Listeners()
   readonly #inbox: Inbox
+  /** The windows of the senders that have unanswered broadcasts. */
+  readonly #windows = new Map<object, SenderWindow<Outgoing>>()
+  /** The part of `#waitingBytes` that waits for these windows. */
+  #heldBytes = 0
   #batch: Outgoing[] = []
   readonly #waiting = new Deque<readonly Outgoing[]>()
   #waitingBytes = 0
@@ -135,18 +147,56 @@ export class Broadcasts {
     return this.#listeners.add(listener, this.#options.clock.now())
   }
 
-  /** Broadcasts a message. Resolves with the number of its listeners at the nodes that have replied in time. */
-  send(channel: string, isShard: boolean, message: Uint8Array): Promise<number> {
-    if (this.#batch.length === 0) queueFlush(() => this.#flush())
+  /**
+   * Broadcasts a message. Resolves with the number of its listeners at the nodes that have replied in time. `sender`
+   * stands for a connection, whose broadcasts keep their order.
+   */
+  send(channel: string, isShard: boolean, message: Uint8Array, sender: object = this): Promise<number> {
     const broadcast: Broadcast = [channel, isShard, message]
     const bytes = heldBytesOf(broadcast)
     this.#addWaiting(bytes)
-    return new Promise((resolve) => this.#batch.push({ broadcast, bytes, resolve }))
+    const window = this.#windows.getOrInsertComputed(sender, newWindow)
+    return new Promise((resolve) => {
+      const outgoing = { sender, broadcast, bytes, resolve }
+      if (window.hasRoom && window.held.size === 0) return this.#pass(window, outgoing)
+      window.held.push(outgoing)
+      this.#heldBytes += bytes
+      if (this.#waitingBytes > WAITING_BYTES_MAX) this.release(sender)
+    })
   }
 
-  /** Whether so many broadcasts wait that their senders must pause until `onRoom` calls back. */
-  get isFull(): boolean {
-    return this.#waitingBytes > FULL_BYTES
+  /** Passes on what waits for the sender's window, so that no later broadcast of another connection overtakes it. */
+  release(sender: object): void {
+    const window = this.#windows.get(sender)
+    while (window !== undefined && window.held.size > 0) this.#passHeld(window)
+  }
+
+  #passHeld(window: SenderWindow<Outgoing>): void {
+    const outgoing = window.held.shift()!
+    this.#heldBytes -= outgoing.bytes
+    this.#pass(window, outgoing)
+  }
+
+  #pass(window: SenderWindow<Outgoing>, outgoing: Outgoing): void {
+    window.passed(outgoing.bytes)
+    if (this.#batch.push(outgoing) === 1) queueFlush(() => this.#flush())
+  }
+
+  #answered({ sender, bytes, resolve }: Unanswered, listeners: number): void {
+    const window = this.#windows.get(sender)!
+    window.answered(bytes, listeners)
+    while (window.hasRoom && window.held.size > 0) this.#passHeld(window)
+    if (window.isIdle) this.#windows.delete(sender)
+    resolve(listeners)
+  }
+
+  /**
+   * Whether so many broadcasts wait that this sender must pause until `onRoom` calls back. What other senders have
+   * beyond their windows does not count for one that stays within its own.
+   */
+  isFullFor(sender: object): boolean {
+    if (this.#waitingBytes <= FULL_BYTES) return false
+    return this.#waitingBytes - this.#heldBytes > FULL_BYTES || (this.#windows.get(sender)?.held.size ?? 0) > 0
   }
 
   onRoom(callback: () => void): void {
@@ -254,18 +304,19 @@ export class Broadcasts {
     ) {
       const part = this.#waiting.shift()!
       const bytes = part.reduce((sum, each) => sum + each.bytes, 0)
-      const resolvers = part.map(({ resolve }) => resolve)
+      const unanswered = part.map(({ sender, bytes, resolve }) => ({ sender, bytes, resolve }))
       this.#addWaiting(-bytes)
       this.#unacknowledgedBytes += bytes
       void this.#sendAll(part.map(({ broadcast }) => broadcast)).then((replies) => {
-        for (const [i, resolve] of resolvers.entries()) {
-          resolve((replies as number[][]).reduce((sum, counts) => sum + (counts[i] ?? 0), 0))
+        for (const [i, each] of unanswered.entries()) {
+          const listeners = (replies as number[][]).reduce((sum, counts) => sum + (counts[i] ?? 0), 0)
+          this.#answered(each, listeners)
         }
         this.#unacknowledgedBytes -= bytes
         this.#sendWaiting()
       })
     }
-    if (!this.isFull) for (const callback of this.#onRoom.splice(0)) callback()
+    if (this.#waitingBytes <= FULL_BYTES) for (const callback of this.#onRoom.splice(0)) callback()
   }
 
   #sendAll(messages: readonly Broadcast[], isProbe = false): Promise<unknown[]> {

@@ -28,6 +28,7 @@ export class ClientBroadcasts implements ListeningClient {
     session.socket.onDrain(() => this.#reportMissed())
     session.socket.onClose(() => {
       for (const unlisten of this.#unlisten.values()) unlisten()
+      broadcasts.release(this)
     })
   }
 
@@ -52,8 +53,8 @@ export class ClientBroadcasts implements ListeningClient {
     if (message.length > limits.smallMessageBytesMax) {
       throw new MeshError('PayloadTooLarge', `a broadcast may have ${limits.smallMessageBytesMax} bytes`)
     }
-    void this.#broadcasts.send(topic, false, message).then((count) => this.#tell(['done', call, count]))
-    if (this.#broadcasts.isFull && !this.#isPaused) this.#pauseUntilRoom()
+    void this.#broadcasts.send(topic, false, message, this).then((count) => this.#tell(['done', call, count]))
+    if (this.#broadcasts.isFullFor(this) && !this.#isPaused) this.#pauseUntilRoom()
   }
 
   #pauseUntilRoom(): void {
@@ -67,6 +68,10 @@ export class ClientBroadcasts implements ListeningClient {
 
   mayRead(topic: string): boolean {
     return this.#session.may('subscribe', topic)
+  }
+
+  get isCongested(): boolean {
+    return this.#session.congested
   }
 
   deliver(batch: ListenerBatch, listeners: readonly BroadcastListener[]): boolean {

@@ -110,6 +110,8 @@ export class FanOut {
       isShared &&= audience.listeners.size > 1
       yield audience.channels.size * STEP_BYTES + (readable === audience.messages ? 0 : audience.messages.length * 32)
     }
+    const left = messages.map(({ length }) => length)
+    if (client.isCongested) return yield* this.#skip(listeners, left)
     const known = isShared ? this.#shared.get(key) : undefined
     if (known !== undefined) {
       for (const batch of known) yield this.#deliver(client, batch, listeners)
@@ -118,6 +120,8 @@ export class FanOut {
     const batches: ListenerBatch[] = []
     let bytes = key.length
     for (const batch of batchesOf(this.#broadcasts, messages)) {
+      if (client.isCongested) return yield* this.#skip(listeners, left)
+      for (const [listener] of batch.rows) left[listener]!--
       bytes += batch.bytes
       isShared &&= this.#sharedBytes + bytes <= SHARED_BYTES_MAX
       if (isShared) batches.push(batch)
@@ -126,6 +130,15 @@ export class FanOut {
     if (!isShared) return
     this.#shared.set(key, batches)
     this.#sharedBytes += bytes
+  }
+
+  /** Counts the rest of a slow client's messages as missed. Putting them in order first would slow down all senders. */
+  *#skip(listeners: readonly BroadcastListener[], counts: readonly number[]): Steps {
+    for (const [i, listener] of listeners.entries()) {
+      const count = counts[i]!
+      if (count > 0 && this.#listeners.has(listener)) this.#listeners.miss(listener, count)
+      yield STEP_BYTES
+    }
   }
 
   /** Returns the audience's messages that the client may read, and counts its listener for them. */

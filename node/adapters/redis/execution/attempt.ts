@@ -100,7 +100,7 @@ export async function attempt(
       const step = applied[i]!
       step.results = results[i]!
       step.commandResults = commands?.[i]
-      sendBroadcasts(host.broadcasts, step.publishes, step.commandResults)
+      sendBroadcasts(host.broadcasts, plan.connection, step.publishes, step.commandResults)
       audit(host, step.shared?.session ?? raw.session, step)
     }
     const { throttle } = plan.connection.login

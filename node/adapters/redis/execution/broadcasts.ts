@@ -20,6 +20,7 @@ export interface PlannedPublish {
 
 export function sendBroadcasts(
   broadcasts: Broadcasts,
+  sender: object,
   publishes: readonly PlannedPublish[],
   results: CommandResults | undefined,
 ): void {
@@ -30,6 +31,8 @@ export function sendBroadcasts(
   for (const { topic, message, isSharded } of results.published) {
     const send = marked.get(message)
     if (send !== undefined) send()
-    else broadcasts.send(topic, isSharded, messageOfString(bytesOfLatin1(message))).catch(() => {})
+    else broadcasts.send(topic, isSharded, messageOfString(bytesOfLatin1(message)), sender).catch(() => {})
   }
+  // A script's reply does not wait for its messages, and yet tells the client that they have been published.
+  broadcasts.release(sender)
 }

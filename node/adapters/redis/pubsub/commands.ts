@@ -103,7 +103,7 @@ function publish(isShard: boolean): PlannedCommand {
       }
       const send = async (request: Args): Promise<Reply> =>
         rejectionOf(request) ??
-        services.host.broadcasts.send(channelOf(request[1]!), isShard, messageOfString(request[2]!))
+        services.host.broadcasts.send(channelOf(request[1]!), isShard, messageOfString(request[2]!), plan.connection)
       const all = [args, ...plan.mergeFollowing(() => true)]
       // In MULTI, check the messages now: after the commit it is too late to discard the transaction's other commands.
       const rejection = plan.isTransaction ? all.map(rejectionOf).find((each) => each !== undefined) : undefined
