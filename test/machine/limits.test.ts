@@ -269,14 +269,14 @@ describe('the publishes of one entry', () => {
     expect(world.machine.queues.stats('q7')).toMatchObject({ ready: 2000 })
   })
 
-  it('reach an eighth as many queues from machine version 11 on, and the rest follows in later entries', () => {
+  it('reach a 32nd as many queues from machine version 11 on, and the rest follows in later entries', () => {
     const { world, client } = wide(1000)
     world.machine.raise(11)
-    const frame = client.publishFrame(...new Array<string[]>(150).fill(['a', 'b']).flat())
+    const frame = client.publishFrame(...new Array<string[]>(40).fill(['a', 'b']).flat())
     expect(typesOf(world.apply(frame))).toEqual(['confirm', 'gap'])
-    expect(world.machine.totals.routedCopies / (ROUTING_PER_ENTRY_MAX / 8)).toBeCloseTo(1, 1)
+    expect(world.machine.totals.routedCopies / (ROUTING_PER_ENTRY_MAX / 32)).toBeCloseTo(1, 1)
     expect([world.apply(frame), world.apply(frame)].map(typesOf)).toEqual([['confirm', 'gap'], ['confirm']])
-    expect(world.machine.queues.stats('q7')).toMatchObject({ ready: 300 })
+    expect(world.machine.queues.stats('q7')).toMatchObject({ ready: 80 })
   })
 
   it('are few for a run of one topic, however long', () => {

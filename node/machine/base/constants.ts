@@ -31,8 +31,9 @@ export const ROUTING_PER_ENTRY_MAX = 1_048_576
 /**
  * Outside a transaction, a range costs this many more units for each queue beyond `NARROW_ROUTE_QUEUES`. At one unit
  * each, an entry of messages with alternating topics to a thousand queues would take longer than an election timeout.
+ * Such a range takes one to three microseconds for each queue, so an entry stays near a tenth of that timeout.
  */
-export const WIDE_ROUTE_COST = 7
+export const WIDE_ROUTE_COST = 31
 export const NARROW_ROUTE_QUEUES = 8
 
 /**
