@@ -171,11 +171,15 @@ export class JournalRecorder implements Recorder {
     const { bytes, view } = frame
     const { key } = this.#options
     const lastKind = keepsKeys && frame.isOrdered ? Format.KEY : frame.hasDedupIds ? Format.DEDUP_ID : 0
+    const skipped = lastKind === 0 ? frame.skipPlain(first, first + count) - first : 0
+    const firstNumber = block.messages
+    block.messages += count
+    if (skipped === count) return
     const ids = block.reserveIds(Format.ID_WORDS * count * (1 + lastKind))
     let at = block.idsEnd
-    let end = frame.offsetOf(first)
-    for (let i = 0; i < count; i++) {
-      const number = (block.messages + i) << Format.ID_KIND_BITS
+    let end = frame.offsetOf(first + skipped)
+    for (let i = skipped; i < count; i++) {
+      const number = (firstNumber + i) << Format.ID_KIND_BITS
       const start = end
       end = frame.offsetOf(first + i + 1)
       const token = correlationIdAt(bytes, view, start, end)
@@ -198,7 +202,6 @@ export class JournalRecorder implements Recorder {
       }
     }
     block.idsEnd = at
-    block.messages += count
   }
 
   relogged({ index, position, count }: RecordedRange, session: number, sequence: number): void {
