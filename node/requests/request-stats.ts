@@ -19,6 +19,7 @@ import type { MemberRequests, ResponderError } from '../../wire/model/management
 import { truncate } from '../../wire/values/truncate.ts'
 import { inSlices } from '../base/time-slice.ts'
 import type { Listener } from '../machine/index.ts'
+import type { CutOffs } from './cut-offs.ts'
 import { OwnStalls } from './own-stalls.ts'
 import { ResponderLoad } from './responder-load.ts'
 
@@ -69,9 +70,12 @@ export class ResponderRecord {
     this.#stats = stats
   }
 
-  count(outcome: Outcome): void {
-    this.#current.counts.outcomes[outcome]!++
-    this.total.outcomes[outcome]!++
+  /** Counts the outcome of a request that has waited since `sinceMs`, or a cancellation if this node was cut off. */
+  count(outcome: Outcome, sinceMs: number, nowMs: number): void {
+    const { counts } = this.#current
+    const counted = this.#stats.cutOffs.judge(outcome, counts, sinceMs, nowMs)
+    counts.outcomes[counted]!++
+    this.total.outcomes[counted]!++
   }
 
   countErrorAnswer(): void {
@@ -99,7 +103,9 @@ export class ResponderRecord {
     return { ...row, lastError: { ...error, ageMs: Math.round(nowMs - atMs) } }
   }
 
-  time(ms: number): void {
+  time(sentMs: number, nowMs: number): void {
+    if (this.#stats.cutOffs.wasCutOffSince(sentMs)) return
+    const ms = nowMs - sentMs
     this.#current.latencies.add(ms)
     addLatency(this.#current.counts, ms)
     addLatency(this.total, ms)
@@ -128,6 +134,7 @@ export class ResponderRecord {
 
 export class RequestStats {
   readonly stalls: OwnStalls
+  readonly cutOffs: CutOffs
   /** The number of requests that failed with `NoResponders`. */
   #withoutResponder = 0
   readonly #clock: Clock
@@ -138,7 +145,8 @@ export class RequestStats {
   /** The recent intervals, the current one first. */
   readonly #starts: Start[]
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, cutOffs: CutOffs) {
+    this.cutOffs = cutOffs
     this.#clock = clock
     this.#starts = [{ atMs: clock.now(), withoutResponder: 0, topics: new Map() }]
     this.stalls = new OwnStalls(clock)
@@ -186,6 +194,7 @@ export class RequestStats {
   /** Begins the next interval if it is due. Returns true if any record was forgotten. */
   sweep(nowMs: number): boolean {
     this.stalls.observe(nowMs)
+    this.cutOffs.observe(nowMs)
     const passed = Math.min(Math.floor((nowMs - this.#starts[0]!.atMs) / INTERVAL_MS), INTERVALS)
     if (passed === 0) return false
     const withoutResponder = this.#withoutResponder

@@ -46,6 +46,7 @@ import type { PeerNote, PeerReply, PeerRequest, WaitsNote } from '../peers/reque
 import type { SessionWatcher } from '../replica/ports.ts'
 import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
+import { CutOffs } from './cut-offs.ts'
 import { Outgoing, type UnsentHandler } from './outgoing.ts'
 import { ParkedReplies } from './parked-replies.ts'
 import { CUSTOMER_REBUILT_MAX, rebuildStream } from './rebuilt-streams.ts'
@@ -127,7 +128,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#parked = new ParkedReplies(clock)
     this.#handover = new ShutdownHandover({ clock, peerTimeoutMs, mesh })
     this.#out = new Outgoing({ mesh, handover: this.#handover, unsent: this })
-    this.stats = new RequestStats(clock)
+    this.stats = new RequestStats(clock, new CutOffs(replica, peerTimeoutMs))
     this.#picker = new ResponderPicker(node, machine, this.#handover, this.stats)
     this.#responders = new Responders({
       node,

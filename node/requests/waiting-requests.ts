@@ -141,7 +141,7 @@ export class Waiting {
     record.load.streams++
     if (record.stalls.hasStalledSince(this.#sentMs, nowMs)) return record.load.drop()
     record.load.answered(nowMs - this.#sentMs, nowMs, true)
-    record.time(nowMs - this.#sentMs)
+    record.time(this.#sentMs, nowMs)
   }
 
   /** Keeps the error of the handler as its responder's latest one, unless it is an answer. */
@@ -163,7 +163,7 @@ export class Waiting {
     // A stream may have outlasted a stall long ago.
     const sinceMs = this.#hasParts ? Math.max(this.#sentMs, nowMs - STREAM_SILENCE_MS) : this.#sentMs
     const counted = !isReply && record.stalls.mayHaveHarmed(sinceMs, nowMs) ? Outcome.cancelled : outcome
-    record.count(counted)
+    record.count(counted, sinceMs, nowMs)
     return counted
   }
 
@@ -183,7 +183,7 @@ export class Waiting {
     }
     // The time of this node's stall is no latency of the responder.
     if (record.stalls.hasStalledSince(this.#sentMs, nowMs)) return record.load.drop()
-    if (outcome === Outcome.answered || outcome === Outcome.failed) record.time(tookMs)
+    if (outcome === Outcome.answered || outcome === Outcome.failed) record.time(this.#sentMs, nowMs)
     if (outcome !== Outcome.answered) record.load.unanswered(isFailure, tookMs, nowMs)
     else if (isError) record.load.answeredWithError(tookMs, nowMs)
     else record.load.answered(tookMs, nowMs)

@@ -139,3 +139,36 @@ it.each([3_000, 78_000])(
     expect(await figures()).toMatchObject({ timeout: 1 })
   },
 )
+
+it.each([
+  ['follower', 2_500],
+  ['follower', 20_000],
+  ['leader', 2_500],
+  ['leader', 20_000],
+])('a %s that was cut off for %i ms blames no instance, and then counts again', async (role, cutMs) => {
+  const cluster = await Cluster.start()
+  const cut = role === 'leader' ? cluster.leader : cluster.followers[0]!
+  const others = cluster.nodes.filter((node) => node !== cut)
+  const [caller, service] = [await cluster.connect([cut]), await cluster.connect([others[0]!])]
+  await cluster.run(service.respond('price', ({ body }) => (body ? never() : 1)))
+  const ask = (timeoutMs: number, hangs = false) => endOf(caller.request('price', hangs, { timeoutMs }))
+  // This timeout is the instance's own, and stays.
+  expect(await cluster.run(ask(100, true))).toBe('Timeout')
+  await cluster.pass(8_000)
+  const heals = others.flatMap(({ id }) => [cluster.network.cut(cut.id, id), cluster.network.cut(id, cut.id)])
+  const ends: Promise<string>[] = []
+  for (let ms = 0; ms < cutMs; ms += 100) {
+    ends.push(ask(50), ask(1_000), ask(8_000))
+    await cluster.pass(100)
+  }
+  for (const heal of heals) heal()
+  expect(await cluster.run(Promise.all(ends))).toContain('Timeout')
+  await cluster.pass(8_000)
+  const figures = async () => (await cluster.run(service.admin.services())).services[0]!
+  const after = await figures()
+  expect([errorsOf(after), errorsOf(after.instances[0]!)]).toEqual([1, 1])
+  expect(after.p99Ms ?? 0).toBeLessThan(1_000)
+  expect(await cluster.run(ask(1_000, true))).toBe('Timeout')
+  await cluster.pass(1_000)
+  expect(await figures()).toMatchObject({ timeout: 2 })
+})
