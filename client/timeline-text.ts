@@ -83,7 +83,7 @@ export function limitsOf(timeline: Timeline, timeText: (at: Date) => string): st
   return [
     ...(isTruncated ? ['More messages match. These are the newest of each publisher.'] : []),
     ...(messages.some(({ isPartial }) => isPartial) ? ['Some copies or early attempts are left out.'] : []),
-    `${node} knows ${gaps.length === 0 ? 'everything' : 'what has happened'} since ${timeText(since)}.`,
+    `${node} knows ${gaps.length === 0 ? 'everything' : 'what has happened'} since ${timeText(since)}, except about older messages.`,
     ...gaps.map(({ from, to, lacks }) => {
       const what =
         lacks === 'events' ? 'it knows nothing; another node may' : 'it finds some messages only by their message ids'

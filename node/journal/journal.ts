@@ -11,7 +11,7 @@ import { Semaphore } from '../storage/log/semaphore.ts'
 import { Blocks } from './blocks.ts'
 import type { Findings, Sought, Viewer } from './findings.ts'
 import { type Hash, hashOf } from './ids.ts'
-import { lookUp } from './look-up.ts'
+import { lookUp, notBeforeRestore } from './look-up.ts'
 import { Reader, sinceMsOf } from './reader.ts'
 import { JournalRecorder } from './recorder.ts'
 
@@ -89,7 +89,7 @@ export class Journal {
     const { span } = this.#blocks.all[0] ?? this.#recorder.block
     return {
       bytes: this.#blocks.bytes,
-      ageMs: Math.max(0, nowMs - sinceMsOf(span, nowMs)),
+      ageMs: Math.max(0, nowMs - notBeforeRestore(sinceMsOf(span, nowMs), this.#options.machine, nowMs)),
       lostBlocksTotal: this.#blocks.lost,
       skippedIdsTotal: this.#recorder.skippedIds,
     }

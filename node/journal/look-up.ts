@@ -24,11 +24,11 @@ export async function lookUp(
 ): Promise<Findings> {
   const sight = new Sight(viewer)
   const trace = (matches: readonly Match[]) => new Tracer(reader, sight, matches).run(machine)
-  const answer = (histories: readonly History[], isTruncated: boolean): Findings => ({
-    messages: histories.toSorted(byLogPosition).map(({ message }) => message),
-    ...reader.coverage(wallNow()),
-    isTruncated,
-  })
+  const answer = (histories: readonly History[], isTruncated: boolean): Findings => {
+    const messages = histories.toSorted(byLogPosition).map(({ message }) => message)
+    const { sinceMs, gaps } = reader.coverage(wallNow())
+    return { messages, sinceMs: notBeforeRestore(sinceMs, machine, wallNow()), gaps, isTruncated }
+  }
   const found = id && (await searchMessageId(reader, sight, id, machine.sessions.spanOf(id)))
   if (isAlone)
     return answer(found?.match.isShown ? [new History(found.match, sight, { copies: 0, attempts: 0 })] : [], false)
@@ -44,6 +44,14 @@ export async function lookUp(
     if (history.match !== named?.match) others.offer(history.match.publisher, () => history)
   const own = histories.filter(({ match }) => match === named?.match)
   return answer([...own, ...others.items], isTruncated || others.isTruncated)
+}
+
+/**
+ * The log of a restored cluster continues that of its backup. But the old cluster has gone on after the backup, and the
+ * journal knows nothing of that time.
+ */
+export function notBeforeRestore(sinceMs: number, { restoredAtMs }: Machine, nowMs: number): number {
+  return Math.max(sinceMs, Math.floor(restoredAtMs === 0 ? nowMs : (restoredAtMs ?? 0)))
 }
 
 function byLogPosition({ match: a }: History, { match: b }: History): number {

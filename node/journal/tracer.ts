@@ -11,7 +11,7 @@ import type { Match } from './search.ts'
 import type { Sight } from './sight.ts'
 import type { LogPosition, Stay } from './stay.ts'
 
-/** Keeps an answer within the 3 MiB that the answer to a query may have. */
+/** Keeps an answer within a few MiB, so that it fits into a frame. */
 const ROOM = { copies: 1_000, attempts: 2_000 }
 
 interface Traced extends LogPosition {

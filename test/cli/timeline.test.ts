@@ -28,7 +28,7 @@ it('prints the events of an order, and find points to them', async () => {
     'TIME    billing       acknowledged by billing-1',
     `TIME  invoices.made   published by billing-1 as ${invoice.id}`,
     expect.stringMatching(/^ +routed to no queue$/),
-    'n1 knows everything since TIME.',
+    'n1 knows everything since TIME, except about older messages.',
     '',
   ])
   const json = JSON.parse((await run('timeline', order.id, '--json')).stdout)

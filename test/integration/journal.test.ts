@@ -49,9 +49,13 @@ it('A restore accepts the journal that the documented steps leave behind, and th
   mkdirSync(at('lost-old'))
   expect((await runCli(['backup', '--data', at(), backup])).code).toBe(0)
   for (const name of ['boot', 'store', 'wal']) renameSync(at(name), at('lost-old', name))
+  const restoredMs = Date.now()
   const restored = await runCli(['restore', backup, '--id', 'n1', '--cluster', `n1=${mesh.url('n1')}`, '--data', at()])
   expect(restored.code, restored.stderr).toBe(0)
   await mesh.startNode('n1')
   await mesh.ready()
   expect([await endsOfOrder(), old.filter((name) => existsSync(at('journal', name)))]).toEqual([[], []])
+  // The old cluster may have handled messages after the backup.
+  await using client = await mesh.client('n1', { logger: false })
+  expect((await client.timeline('order-2')).since.getTime()).toBeGreaterThanOrEqual(restoredMs)
 })
