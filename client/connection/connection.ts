@@ -75,7 +75,7 @@ export interface ConnectionCallbacks {
    * from. An error thrown here ends the socket, not the client.
    */
   receive(frame: Uint8Array, isPreviousNode: boolean): void
-  /** Pauses sending before the client changes nodes. Calls `done` when the old node has confirmed all settles. */
+  /** Pauses sending before the client changes nodes. Calls `done` once the node has confirmed settles and broadcasts. */
   pauseSending(done: () => void): void
   /**
    * Resumes sending on the old socket after a failed handover. `wasHelloSent` is true if the other node got a hello,

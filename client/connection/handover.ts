@@ -3,8 +3,8 @@
  * call fails or ends with an unknown outcome:
  *
  * 1. The client opens a socket to another server. Everything else continues as before.
- * 2. The client pauses sending. The old node confirms the settles, and `parted` says that it has accepted all other
- *    frames.
+ * 2. The client pauses sending. The old node confirms the settles and the broadcasts, and `parted` says that it has
+ *    accepted all other frames.
  * 3. `hello` on the new socket lists the deliveries that the client holds. From here on nothing is dispatched, since
  *    messages that still arrive are not in this list.
  * 4. After `welcome` the client uses the new socket. It reads the old one until the node closes it
@@ -59,7 +59,7 @@ export function handoverOrder(count: number, present: ServerSocket, first: numbe
 export interface HandoverCallbacks {
   /** Starts to open a socket to the server with this index. Throws MeshError if its address cannot be opened. */
   dial(server: number, socketCallbacks: SocketCallbacks): ServerSocket
-  /** Pauses all sending on the old socket. Calls `done` when the old node has confirmed all sent settles. */
+  /** Pauses all sending on the old socket. Calls `done` when the old node has confirmed the sent settles and broadcasts. */
   pauseSending(done: () => void): void
   /**
    * Resumes sending on the old socket after a failed attempt. If `wasHelloSent` is true, another node may have taken

@@ -254,7 +254,7 @@ export class Queries {
     this.#unsent = Array.from(this.#waiting.values(), ({ query }) => query)
   }
 
-  answered({ id, code, message, value }: Answer, isPreviousNode = false): void {
+  answered({ id, code, message, value }: Answer, isPreviousNode?: boolean): void {
     // The new node has been asked for the same page, and the second of the two answers would pass for the next page.
     if (isPreviousNode && this.#waiting.get(id)?.query.what === 'readStream') return
     const waiting = (value as PushedPage | undefined)?.pushesNext && this.#waiting.get(id)

@@ -68,6 +68,8 @@ export interface Listener extends AsyncDisposable {
 interface Call {
   readonly row: BroadcastCall
   isSent: boolean
+  /** Set while a handover waits for the call. */
+  onEnd?: () => void
   readonly end: (result: number | MeshError) => void
 }
 
@@ -191,6 +193,7 @@ export class Broadcaster {
         this.#bytes -= bytes
         if (result instanceof MeshError) reject(result)
         else resolve(result)
+        call.onEnd?.()
       }
       const call: Call = { row, isSent: false, end }
       const cancel = clock.setTimer(commandTimeoutMs, () =>
@@ -201,6 +204,13 @@ export class Broadcaster {
       this.#unsent.push(call)
       this.#context.scheduleFlush()
     })
+  }
+
+  /** Resolves when the calls that were sent so far have ended. A broadcast may wait at its node for a long fan-out. */
+  answered(): Promise<unknown> {
+    return Promise.all(
+      [...this.#calls.values()].map((call) => call.isSent && new Promise<void>((resolve) => (call.onEnd = resolve))),
+    )
   }
 
   /** Only allowed while attached. */

@@ -3,6 +3,7 @@ import { connectWith, type Status } from '../../../client/index.ts'
 import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import { encodeDeliverFrame } from '../../../wire/frames/deliver.ts'
+import { encodeRowFrame } from '../../../wire/frames/rows.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { encodeMessage } from '../../../wire/message/message.ts'
 import { consuming, reattach, settlesOf } from '../support/consuming.ts'
@@ -118,6 +119,21 @@ describe('a client whose node sends goodbye', () => {
     await clock.settle()
     expect(node.order.slice(-3)).toEqual(['publish', 'query', 'request'])
     expect(node.publishes[0]).toMatchObject({ epoch: 2 })
+  })
+
+  it('waits for the answers to its broadcasts before it leaves, so that later ones do not overtake them', async () => {
+    const scene = await connected()
+    const { node, clock, client } = scene
+    const first = client.broadcast('a', 1)
+    await clock.settle()
+    const old = await goodbye(scene)
+    await opens(scene)
+    watched(client.broadcast('a', 2))
+    await clock.settle()
+    expect(node.leaves).toEqual([])
+    old.give(encodeRowFrame(FrameKind.heard, [['done', 1, 7]]))
+    await clock.settle()
+    expect([await first, node.leaves.length]).toEqual([7, 1])
   })
 
   it('waits for the answers to its settles before it leaves, so that none is sent twice', async () => {

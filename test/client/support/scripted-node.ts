@@ -257,6 +257,8 @@ export class ScriptedNode {
       case FrameKind.query:
         this.queries.push(decodeSessionFrame(frame) as Query)
         return
+      case FrameKind.broadcast:
+        return
       case FrameKind.leave:
         this.leaves.push(decodeSessionFrame(frame) as Leave)
         if (this.auto.part) queueMicrotask(() => socket.parted())
