@@ -28,6 +28,14 @@ export interface Viewer {
   readonly seesUsers: boolean
 }
 
+/** Who waits for a look-up. */
+export interface Asker {
+  /** The look-ups of one user share their turns. */
+  readonly user: string
+  /** If it returns true, the look-up rejects with `Aborted` at its next block. */
+  isGone(): boolean
+}
+
 export interface Client {
   readonly name: string
   readonly user?: string

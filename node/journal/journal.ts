@@ -7,13 +7,13 @@ import { every } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Machine } from '../machine/index.ts'
 import type { JournalFiles } from '../storage/journal-files.ts'
-import { Semaphore } from '../storage/log/semaphore.ts'
 import { Blocks } from './blocks.ts'
-import type { Findings, Sought, Viewer } from './findings.ts'
+import type { Asker, Findings, Sought, Viewer } from './findings.ts'
 import { type Hash, hashOf } from './ids.ts'
 import { lookUp, notBeforeRestore } from './look-up.ts'
 import { Reader, sinceMsOf } from './reader.ts'
 import { JournalRecorder } from './recorder.ts'
+import { Turns } from './turns.ts'
 
 const BLOCK_BYTES_MAX = 2 ** 20
 const BLOCK_MS_MAX = 3_600_000
@@ -22,8 +22,7 @@ const BLOCK_SHARE = 1 / 16
 /** The journal's share of the disk space that would be free above the reserve without it. */
 const DISK_SHARE = 1 / 20
 const TRIM_MS_MAX = 60_000
-/** Each running look-up holds a block and its matches in memory. The others wait. */
-const LOOK_UPS_MAX = 4
+const ANYBODY: Asker = { user: '', isGone: () => false }
 
 export interface JournalOptions {
   readonly clock: Clock
@@ -56,7 +55,7 @@ export class Journal {
   readonly #blocks: Blocks
   readonly #recorder: JournalRecorder
   readonly #blockMs: number
-  readonly #lookUps = new Semaphore(LOOK_UPS_MAX)
+  readonly #turns = new Turns()
   #loaded = Promise.resolve()
   #stopTrimming: (() => void) | undefined
 
@@ -138,13 +137,13 @@ export class Journal {
   }
 
   /** Finds messages and tells what has happened to them. It works in time slices. */
-  async lookUp(sought: Sought, viewer: Viewer): Promise<Findings> {
+  async lookUp(sought: Sought, viewer: Viewer, asker = ANYBODY): Promise<Findings> {
     const { clock, machine, wallNow } = this.#options
     if (!this.isEnabled) return { messages: [], sinceMs: wallNow(), gaps: [], isTruncated: false }
     await this.#loaded
-    return await this.#lookUps.run(() => {
+    return await this.#turns.run(asker.user, () => {
       this.trim()
-      const reader = new Reader(() => [...this.#blocks.all, this.#recorder.block], clock)
+      const reader = new Reader(() => [...this.#blocks.all, this.#recorder.block], clock, asker)
       return lookUp({ reader, machine, key: this.#key, wallNow }, sought, viewer)
     })
   }

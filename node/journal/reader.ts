@@ -1,8 +1,9 @@
 /** One look-up's access to the blocks. It keeps the look-up's time slices, and tells what the journal does not know. */
 import type { Clock } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
 import { TimeSlice } from '../base/time-slice.ts'
 import type { Block } from './blocks.ts'
-import type { Gap } from './findings.ts'
+import type { Asker, Gap } from './findings.ts'
 import type { Events, Span } from './format.ts'
 
 const GAPS_MAX_OF_A_KIND = 50
@@ -11,12 +12,14 @@ export class Reader {
   /** The blocks as of now, in the order of the log. The last one is open. */
   readonly blocks: () => readonly Block[]
   readonly #clock: Clock
+  readonly #asker: Asker
   readonly #slice: TimeSlice
   readonly #unread = new Set<Span>()
 
-  constructor(blocks: () => readonly Block[], clock: Clock) {
+  constructor(blocks: () => readonly Block[], clock: Clock, asker: Asker) {
     this.blocks = blocks
     this.#clock = clock
+    this.#asker = asker
     this.#slice = new TimeSlice(clock)
   }
 
@@ -39,6 +42,7 @@ export class Reader {
 
   async #read<Part>({ span }: Block, read: () => Part | Promise<Part>): Promise<Part> {
     await this.pause()
+    if (this.#asker.isGone()) throw new MeshError('Aborted', 'the client of the look-up is gone')
     const reading = read()
     const part = await reading
     if (reading instanceof Promise) this.#slice.begin()

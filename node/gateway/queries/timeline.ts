@@ -10,7 +10,8 @@ import {
   type TimelineAnswer,
   type TimelineClient,
 } from '../../../wire/model/management/timeline.ts'
-import type { Findings, Place, Viewer } from '../../journal/findings.ts'
+import { userNameOf } from '../../../wire/model/permissions/principal.ts'
+import type { Asker, Findings, Place, Viewer } from '../../journal/findings.ts'
 import type { ClientSession } from '../client-session.ts'
 import type { QueryContext } from './table/row.ts'
 
@@ -31,7 +32,11 @@ export async function readTimeline(
   if (text.length > TIMELINE_TEXT_CHARS_MAX)
     throw new MeshError('Validation', 'the id or key of a timeline is too long')
   const sought = { ...(text !== '' && { text }), ...(message && { id: idOf(message) }) }
-  const { messages, sinceMs, gaps, isTruncated } = await node.journal.lookUp(sought, viewerOf(context))
+  const { messages, sinceMs, gaps, isTruncated } = await node.journal.lookUp(
+    sought,
+    viewerOf(context),
+    askerOf(session),
+  )
   return { messages: messages.map((each) => messageRow(each, session)), sinceMs, gaps, isTruncated, node: name }
 }
 
@@ -44,9 +49,14 @@ export async function withPublisher(
   if (found.published === undefined) return found
   const known =
     machine.sessions.get(message.session) ??
-    (await node.journal.lookUp({ id: idOf(message), isAlone: true }, SEES_ALL)).messages[0]?.publisher
+    (await node.journal.lookUp({ id: idOf(message), isAlone: true }, SEES_ALL, askerOf(session))).messages[0]?.publisher
   const publisher = shownClient(known, session)
   return publisher === undefined ? found : { ...found, published: { ...found.published, publisher } }
+}
+
+/** All customers of a user count as one, since there may be thousands of them. */
+function askerOf(session: ClientSession): Asker {
+  return { user: userNameOf(session.principal), isGone: () => !session.socket.open }
 }
 
 function idOf({ session, sequence }: MessageId): MessageId {
