@@ -58,7 +58,7 @@ const othersOfQueue = `bind consume consumers deadLetterCounts declare flowOf ge
 const others: Record<Kind, string> = {
   client: `broadcast close deadLetterCounts drain find flow getSchedule listen publish publishBatch queue request respond
     requestAll requestStream responders
-    pauseSchedule resumeSchedule runSchedule schedule schedules status store stream subscribe transaction usage whoami`,
+    pauseSchedule resumeSchedule runSchedule schedule schedules status store stream subscribe timeline transaction usage whoami`,
   admin: `addVirtualHost backup bucketStatus bullmqQueues cluster connections consumerGroups diffDefinitions exchanges exportDefinitions
     generateAccessKey group groups history limits links nodes policies problems protect protectedPatterns queueOverrides
     queuePage queues recordBackup route redisKey redisKeys redisUsage services setLimit setResidentPrefixes setUser streams useOf users virtualHosts`,
