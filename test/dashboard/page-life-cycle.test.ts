@@ -160,23 +160,28 @@ it("a hidden tab runs the client's chained timers while the page's own wait for 
   expect(isAhead).toBe(true)
 }, 120_000)
 
-it('a busy page gets the answers that have arrived in time', async () => {
-  const { service, run, openTab } = await start()
-  let answered = 0
-  await service.respond('echo', () => ++answered)
-  const gate = createServer(async (_, response) => {
-    // The node sends a client's frames in order, so the page's answers have left it when this one has arrived.
-    await eventually(() => answered > 0 && answered % 3 === 0)
-    await service.request('ping', 0)
-    answered = 0
-    response.setHeader('access-control-allow-origin', '*').end()
-  }).listen(0, '127.0.0.1')
-  onTestFinished(() => void gate.close())
-  await Promise.all([once(gate, 'listening'), service.respond('ping', () => 0)])
-  await openTab('first')
-  const outcomes = await run(
-    'first',
-    `const outcomes = []
+it.each([1, 1_000_000])(
+  'a busy page gets the answers of %i bytes that have arrived in time',
+  async (bytes) => {
+    const { service, run, openTab } = await start()
+    let answered = 0
+    await service.respond('echo', () => {
+      answered++
+      return new Uint8Array(bytes)
+    })
+    const gate = createServer(async (_, response) => {
+      // The node sends a client's frames in order, so the page's answers have left it when this one has arrived.
+      await eventually(() => answered > 0 && answered % 3 === 0)
+      await service.request('ping', 0)
+      answered = 0
+      response.setHeader('access-control-allow-origin', '*').end()
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void gate.close())
+    await Promise.all([once(gate, 'listening'), service.respond('ping', () => 0)])
+    await openTab('first')
+    const outcomes = await run(
+      'first',
+      `const outcomes = []
     for (let round = 0; round < 4; round++) {
       const calls = [1, 2, 3].map(() => client.request('echo', 0, { timeoutMs: 1000 }).then(() => 'ok', ({ code }) => code))
       for (let turn = 0; turn < 20; turn++) await null
@@ -187,9 +192,11 @@ it('a busy page gets the answers that have arrived in time', async () => {
       outcomes.push(...(await Promise.all(calls)))
     }
     return outcomes`,
-  )
-  expect(outcomes).toEqual(Array(12).fill('ok'))
-}, 120_000)
+    )
+    expect(outcomes).toEqual(Array(12).fill('ok'))
+  },
+  120_000,
+)
 
 it("a page loads the operators' code at its first such call", async () => {
   const { service, loaded, run, openTab } = await start()
