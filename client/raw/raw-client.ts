@@ -18,7 +18,7 @@ import { importDefinitions } from '../admin/definitions/import.ts'
 import { readDefinitions } from '../admin/definitions/schema.ts'
 import { sleep, within } from '../base/timeouts.ts'
 import { Client } from '../client.ts'
-import type { ReceivedMessage, SqsReceiveOptions } from '../consume/sqs-receives.ts'
+import { type ReceivedMessage, type SqsReceiveOptions, SqsReceives } from '../consume/sqs-receives.ts'
 import type { Delivery } from '../message/delivery.ts'
 import { checkSize } from '../message/encode.ts'
 import type { ForwardedDelivery } from '../message/forwarded-delivery.ts'
@@ -212,6 +212,7 @@ export class RawClient {
    * assigned by then are requeued, unless the receive has a `requestId`: it then resolves with them.
    */
   sqsReceive(options: SqsReceiveOptions, signal: AbortSignal): Promise<ReceivedMessage[]> {
+    this.#session.sqsReceives ??= new SqsReceives(this.#context)
     return this.#session.sqsReceives.receive(options, signal)
   }
 
