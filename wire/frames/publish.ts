@@ -400,7 +400,7 @@ export class PublishFrame {
     const topic = this.topicNumber(i)
     let at = this.#topicColumn + columns.topic * (i + 1)
     const attributes = this.#attributes
-    if (attributes === undefined) {
+    if (attributes === undefined || attributes.areAllAlike) {
       while (at < this.#endColumn && view.getUint16(at, true) === topic) at += columns.topic
       return (at - this.#topicColumn) / columns.topic
     }

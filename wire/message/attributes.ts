@@ -295,6 +295,8 @@ export class AttributeReader {
   #textStarts: number[]
   /** Whether keys and ids lose a leading byte-order mark when they are read, as they did in machine version 4. */
   dropsByteOrderMarks = false
+  /** True if `isValid` has found that `isAlike` holds for all messages. */
+  areAllAlike = false
 
   constructor(bytes: Uint8Array, view: DataView, start: number, count: number, bits: number) {
     this.#bytes = bytes
@@ -465,13 +467,20 @@ export class AttributeReader {
       return false
     }
     let at = this.#start
+    let areAllAlike = true
     for (const name of this.#layout.names) {
       const max = types[name].isText ? texts : (name === 'ttlMs' ? ttlMsMax : types[name].max) + 1
+      const isCommon = this.#layout.common.includes(this.#columns[name])
+      let previous: number | undefined
       for (const end = at + VALUE_BYTES * this.#count; at < end; at += VALUE_BYTES) {
         const value = this.#view.getFloat64(at, true)
+        if (value === previous) continue
         if (!Number.isInteger(value) || value < 0 || value > max) return false
+        if (isCommon && previous !== undefined) areAllAlike = false
+        previous = value
       }
     }
+    this.areAllAlike = areAllAlike
     return true
   }
 
