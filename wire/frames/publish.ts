@@ -25,7 +25,7 @@ import {
   type MessageAttributes,
 } from '../message/attributes.ts'
 import { HAS_PROPERTIES } from '../message/layout.ts'
-import { countedSizeInVersion4, countedSizeOf, markUnchecked, mayBeAmqp } from '../message/raw-message.ts'
+import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
 import { readKeyWrite } from '../model/stream.ts'
 import { type BatchHeader, encodeBatchHeader, readBatchHeader } from './batch.ts'
@@ -238,6 +238,19 @@ export function pipelineSectionOf(bytes: Uint8Array, view: DataView, at: number,
     : new Uint8Array(0)
 }
 
+// The next two are no methods of `PublishFrame`, so that a page's bundle can leave them out.
+
+/** The job tree of a flow frame, or undefined if the tree is invalid. The frame itself must have been validated. */
+export function flowOf({ bytes, count, section }: PublishFrame): JobShape[] | undefined {
+  return readFlowShape(bytes.subarray(section!.start, section!.end), count)
+}
+
+/** The header of a Kafka batch. Undefined if the frame is no batch, or if that header is invalid. */
+export function batchOf({ isStoredBatch, section, sequences, view }: PublishFrame): BatchHeader | undefined {
+  if (section?.kind !== FrameKind.batch) return undefined
+  return readBatchHeader(view, section.start, section.end, isStoredBatch ? sequences : undefined)
+}
+
 /** Whether all messages of a publish frame delete keys of stores. */
 export function onlyDeletes(frame: PublishFrame): boolean {
   if (!frame.hasAppends || frame.size(0, frame.count) > 0) return false
@@ -355,20 +368,9 @@ export class PublishFrame {
     return this.#bytes.subarray(this.#section!.start, this.#messages)
   }
 
-  /** The job tree of a flow frame, or undefined if the tree is invalid. The frame itself must have been validated. */
-  get flow(): JobShape[] | undefined {
-    return readFlowShape(this.#bytes.subarray(this.#section!.start, this.#messages), this.count)
-  }
-
-  /** The header of a Kafka batch. Undefined if the frame is no batch, or if that header is invalid. */
-  get batch(): BatchHeader | undefined {
-    if (this.kind !== FrameKind.batch) return undefined
-    return readBatchHeader(
-      this.#view,
-      this.#section!.start,
-      this.#messages,
-      this.isStoredBatch ? this.sequences : undefined,
-    )
+  /** The byte range of the extra data before the messages, if the frame has any. */
+  get section(): Section | undefined {
+    return this.#section
   }
 
   /** Whether all messages have the same topic. Use it only on a frame that was validated. */
@@ -530,13 +532,6 @@ export class PublishFrame {
   /** The number of bytes in `count` messages, from message `i` on. */
   size(i: number, count = 1): number {
     return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))
-  }
-
-  /** Applies `markUnchecked` to each message. The frame need not be valid, but must be all of its bytes. */
-  markUnchecked(): void {
-    if (this.isStoredBatch || this.#messages > this.#bytes.length) return
-    for (let i = this.skipPlain(0, this.count); i < this.count; i++)
-      if (mayBeAmqp(this.#bytes, this.offsetOf(i))) markUnchecked(this.message(i))
   }
 
   /** The bytes of message `i` that count toward `maxBytes` of its queues. */

@@ -1,7 +1,7 @@
 /** Applies flow frames. Like a transaction, a flow is validated as a whole, and then stored in this entry. */
 
 import type { JobShape } from '../../../wire/frames/flow.ts'
-import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { flowOf, type PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { DedupMode } from '../../../wire/message/attributes.ts'
 import { destinedQueue } from '../../../wire/model/destination.ts'
@@ -41,7 +41,7 @@ export function applyFlow(
   if (from === count || context.routing <= 0) return from
   context.routing -= count * FLOW_JOB_ROUTING_COST
   const reject = (rejection: Rejection) => rejectTransaction(context, session, to, from, count, rejection)
-  const shapes = frame.flow
+  const shapes = flowOf(frame)
   if (from > 0) return reject(inParts)
   if (shapes === undefined) return reject(notATree)
   const problem = problemWithJobs(state, session, frame, shapes)

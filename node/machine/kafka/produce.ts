@@ -4,7 +4,7 @@
  * names, and also to all queues and other streams that are bound to its topic.
  */
 import type { BatchHeader, BatchProducer } from '../../../wire/frames/batch.ts'
-import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { batchOf, type PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { hasClaims } from '../../../wire/model/permissions/principal.ts'
@@ -66,7 +66,8 @@ export function applyProduce(
 
 function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame): RememberedBatch | Rejection {
   const { state } = context
-  const { sequences: count, batch } = frame
+  const count = frame.sequences
+  const batch = batchOf(frame)
   if (batch === undefined || !frame.hasOneTopic) return { code: 'Validation', message: 'the batch is malformed' }
   const { timestampMs } = batch
   const producer = batch.producer && producerByRules(state, batch.producer)
@@ -209,7 +210,7 @@ function capacityRejection(
   const [hasKeys, mayBeFull] = [keepsKeys(all), mayReject(state, queues)]
   const cost = others.cost + (hasKeys || mayBeFull || maySplit(state, queues) ? frame.count : ranges) * countOf(all)
   // Do not count the queue copies of a transactional batch now. They are made after the commit, over several entries.
-  const copiesNow = state.rules.countsSeparateMessages && frame.isOrdered && !frame.batch!.producer?.isTransactional
+  const copiesNow = state.rules.countsSeparateMessages && frame.isOrdered && !batchOf(frame)!.producer?.isTransactional
   const copies = copiesNow ? ranges * Math.max(0, queues.length - 1) : 0
   if (cost > ROUTING_PER_ENTRY_MAX) {
     context.routing -= others.cost + ranges

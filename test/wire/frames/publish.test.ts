@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { LOG_HEADER_BYTES, logHeader, restampLogFrame, viewOf } from '../../../wire/frame.ts'
 import { onlyAcknowledges, PublishFrame, PublishFrameBuilder, readPublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { type MessageAttributes, queueRequired } from '../../../wire/message/attributes.ts'
 import { queueDestination } from '../../../wire/model/destination.ts'
 import { fc, runs } from '../../support/property.ts'
 import { flips, hex, prefixes } from '../support.ts'
@@ -177,6 +177,15 @@ describe('attributes of messages', () => {
         }
       }),
     )
+  })
+
+  it('end a range only where one differs that is not the key, the priority or the dedupId', () => {
+    const rangeEnds = (...all: MessageAttributes[]) => all.map((_, i) => read(frameWith(all))!.rangeEnd(i))
+    expect(rangeEnds({ ttlMs: 1, key: 'a' }, { ttlMs: 1, key: 'b' }, { ttlMs: 1, priority: 2 })).toEqual([3, 3, 3])
+    expect(rangeEnds({ ttlMs: 1 }, { ttlMs: 1 }, { ttlMs: 2 })).toEqual([2, 2, 3])
+    expect(rangeEnds({}, queueRequired, { requireQueue: 1 })).toEqual([1, 3, 3])
+    const mixed = read(frameWith([{}, queueRequired]))!
+    expect([mixed.commonAttributesOf(0), mixed.commonAttributesOf(1)]).toEqual([{}, { requireQueue: 1 }])
   })
 
   it('never make the reader throw, whichever byte is changed or missing', () => {
