@@ -4,7 +4,9 @@ import { Violation } from '../../simulation/violation.ts'
 import { Inquirer } from '../timelines/inquirer.ts'
 import type { CheckContext } from './context.ts'
 
-const TEXTS_PER_NODE = 25
+/** A node answers a client's look-ups one at a time, so on a slow disk a larger batch would not fit one timeout. */
+const TEXTS_PER_BATCH = 5
+const BATCHES = 5
 const ANSWERED_WITHIN_MS = 30_000
 
 /** Every node must answer, except that one of the previous release must say that it cannot. */
@@ -21,7 +23,11 @@ export async function askEveryNode({ nodes, workload, run }: CheckContext): Prom
         }
 
         protected override work(client: Client): void {
-          const asked = Promise.all(Array.from({ length: TEXTS_PER_NODE }, () => this.ask(client))).catch((error) => {
+          const askAll = async () => {
+            for (let batch = 0; batch < BATCHES; batch++)
+              await Promise.all(Array.from({ length: TEXTS_PER_BATCH }, () => this.ask(client)))
+          }
+          const asked = askAll().catch((error) => {
             if (!(error instanceof MeshError)) throw error
             if (!isExpected(error)) throw new Violation('a healed cluster serves', `${node.id}: ${error.message}`)
           })

@@ -10,6 +10,7 @@ import { ORDERS, type World } from './world.ts'
 export async function createAgain(world: World, site: Site): Promise<void> {
   await world.traffic
   world.note('streamsCreatedAgain', site.name)
+  world.messagesAtDeletion = world.messages
   for (const link of world.links)
     link.mayStop ||= link.stream === ORDERS && [link.source, link.destination].includes(site)
   await world.retry(SUCCEEDS, async () => {

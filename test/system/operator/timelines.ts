@@ -29,7 +29,7 @@ async function checkKey(world: World, site: Site, client: Client, key: number, s
   const withKey = stored.filter((message) => message.key === `${key}` && idOf(message.body) === key)
   for (const { id, streams } of timeline.messages) {
     if (streams.includes(TABLE)) throw violation(NEVER_WRONG, 'a compacted stream leaves no trace', timeline)
-    const mayBeGone = first > 0 || accepted.length > 0
+    const mayBeGone = first > 0 || accepted.length > 0 || key <= world.messagesAtDeletion
     if (streams.includes(ORDERS) && !mayBeGone && !withKey.some((message) => message.id === id))
       throw violation(NEVER_WRONG, `${ORDERS} of ${site.name} lacks ${id}`, timeline)
   }

@@ -80,6 +80,8 @@ export class World extends Simulation {
   /** While this is true, no fault begins. */
   isCalm = false
   messages = 0
+  /** The number of messages when a site last deleted `ORDERS`. Timelines still name that stream for these. */
+  messagesAtDeletion = 0
   program!: Program
   /** The steady delays between the nodes of each site. */
   distance: Distance | undefined
