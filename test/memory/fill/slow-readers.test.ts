@@ -110,8 +110,13 @@ const scenarios: Record<string, Scenario> = {
   'listeners of the SDK': {
     port: 'sdk',
     loses: 'connections',
-    open: async (port, got) => void (await (await sdkAt(port)).listen('news', got)),
-    send: (node) => repeat(MESSAGES, () => node.client.broadcast('news', body)),
+    // Each has its own topic, since a frame that listeners share counts only once.
+    open: async (port, got, name) => void (await (await sdkAt(port)).listen(name, got)),
+    send: (node) =>
+      repeat(MESSAGES, async () => {
+        await repeat(CLIENTS, (i) => node.client.broadcast(`slow-${i}`, body))
+        await node.client.broadcast('reader', body)
+      }),
   },
   'AMQP consumers': amqpConsumers(false),
   'AMQP consumers in no-ack mode': amqpConsumers(true),
