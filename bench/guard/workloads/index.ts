@@ -53,7 +53,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
     clusterWorkload(1, 1_000, amqpEmptyGet(queues)),
   ),
   'Kafka, produce in batches of 100': { ...clusterWorkload(3, 3_000, kafkaProduce), extraWarmUps: 30 },
-  'Kafka, fetch': { ...clusterWorkload(3, 3_000, kafkaFetch), extraWarmUps: 30 },
+  'Kafka, fetch': { ...clusterWorkload(3, 12_000, kafkaFetch), extraWarmUps: 8 },
   'Redis, SET on 10 connections': clusterWorkload(3, 1_000, redisSet),
   'Redis, a Lua script on 10 connections': clusterWorkload(3, 300, redisScript),
   'Redis, a large script on one node': clusterWorkload(1, 10 * SCRIPT_JOBS, redisLargeScript),
