@@ -18,10 +18,10 @@ const RETURN_SECONDS_MAX = 30
 const IN_FLIGHT = 100
 /** Nodes send their heartbeats at this interval, so each run includes one round of them. */
 const RUN_MS = 5_000
-/** An idle reader of one key polls every 27.5 s, so this time includes one poll of each. */
-const IDLE_RUN_MS = 27_500
-/** A reader's first poll is short, and the nodes then still compile code and collect garbage. */
-const IDLE_WARM_UP_MS = 10_000
+/** An idle reader of one key polls every 57.5 s, so this time includes one poll of each. */
+const IDLE_RUN_MS = 57_500
+/** A reader's first two polls are shorter. */
+const IDLE_WARM_UP_MS = 31_000
 
 const FIGURES = ['memory', 'cpu', 'idle', 'return', 'keys']
 

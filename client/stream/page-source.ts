@@ -21,10 +21,14 @@ import type { ReadSettings, Start } from './read-options.ts'
 
 /** The pause before a reader repeats a query that has failed with a retryable error, milliseconds. */
 const RETRY_MS = 250
-/** Lengthens the polls of a reader of one key, since a node may have many thousands of them, and most are idle. */
-const KEY_WAIT_MS = 25_000
-/** A reader's polls are short at first, since the node keeps the last poll of a reader that has ended. */
-const SHORT_POLLS_MS = 1_000
+/**
+ * Lengthens the polls of a reader of one key, since a node may have many thousands of them, and most are idle. They grow
+ * with the reader's age, since the node keeps the last poll of a reader that has ended.
+ */
+const KEY_WAITS = [
+  { fromAgeMs: 25_000, extraMs: 55_000 },
+  { fromAgeMs: 1_000, extraMs: 25_000 },
+]
 /** Multiplies `requestTimeoutMs` for reads of an offloaded stream, since downloads from the bucket may be queued. */
 const BUCKET_TIMEOUT_FACTOR = 6
 /**
@@ -188,8 +192,8 @@ export class PageSource {
     keyEnd?: number,
   ): Promise<StreamPage> {
     const { key, prefix, follow } = this.#read
-    const isLong = key !== undefined && follow && this.#session.clock.now() - this.#createdMs >= SHORT_POLLS_MS
-    const extraMs = isLong ? KEY_WAIT_MS : 0
+    const ageMs = key !== undefined && follow ? this.#session.clock.now() - this.#createdMs : 0
+    const extraMs = KEY_WAITS.find(({ fromAgeMs }) => ageMs >= fromAgeMs)?.extraMs ?? 0
     const waitMs = follow && this.#isBehind ? 0 : extraMs + Math.floor(this.#settings.requestTimeoutMs / 2)
     this.#isBehind = false
     const bytesMax = this.#pageBytes

@@ -47,13 +47,13 @@ it("A quiet reader's position stays ahead of the retention, unlike that of its l
   await expect(after(seen.position)).rejects.toMatchObject({ code: 'OffsetGone' })
 })
 
-it('An idle reader of one key polls every 27.5 s, and gets a message at once', async () => {
+it('An idle reader of one key soon polls only every 57.5 s, and gets a message at once', async () => {
   const { mesh, tell, ann } = await start()
   const polls = vi.spyOn(StreamReads.prototype, 'whenReadable')
   onTestFinished(() => polls.mockRestore())
   const seen = follow(ann.stream('notices').read({ key: 'ann' }))
-  await mesh.advance(60_000)
-  expect(polls.mock.calls.map(([, { waitMs }]) => waitMs)).toEqual([2_500, 27_500, 27_500, 27_500])
+  await mesh.advance(120_000)
+  expect(polls.mock.calls.map(([, { waitMs }]) => waitMs)).toEqual([2_500, 27_500, 57_500, 57_500])
   await tell('ann')
   await mesh.advance(1)
   expect(seen.bodies).toEqual(['ann'])

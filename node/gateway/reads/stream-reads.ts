@@ -35,7 +35,7 @@ import { SMALL_VALUE_BYTES_MAX, StoreValues } from './store-values.ts'
 /** The longest wait of a long poll, so that the query of a reader that has ended is released soon. */
 const WAIT_MS_MAX = 5_000
 /** The same for a reader of one key. A node may have many thousands of them, and most are idle. */
-const KEY_WAIT_MS_MAX = 30_000
+const KEY_WAIT_MS_MAX = 60_000
 /** The most partitions that are searched concurrently for a timestamp, in a stream with offloaded segments. */
 const SEARCHES_MAX = 16
 /** The nodes' estimates of the cluster's clock differ a little, and none may hide a value that the leader still has. */
