@@ -53,7 +53,7 @@ it.each([1_280, 375])(
     expect(await fits()).toBe(true)
 
     await find('2027-7003')
-    await sees(page, /knows no message .* '2027-7003'\. An older one may still be queued/)
+    await sees(page, /knows no message .* '2027-7003'.* An older message may still be queued/)
   },
 )
 
