@@ -51,12 +51,18 @@ describe('An AMQP caller', () => {
     })
     const replies = kind === 'a queue' ? (await channel.assertQueue('', { exclusive: true })).queue : REPLY_TO
     const call = await caller(channel, replies, noAck)
-    const before = await commitIndex()
     const headers = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }
     const value = await call(`amq.request.${topic}`, bytesOf({ sku: 7 }), { ...json, correlationId: 'a', headers })
     expect(value.properties).toMatchObject({ ...json, type: 'result', correlationId: 'a', headers })
     expect(jsonIn(value)).toEqual({ cents: 21 })
-    expect((await commitIndex()) > before, 'whether the reply is stored').toBe(!noAck)
+    const growsTheLog = async () => {
+      const before = await commitIndex()
+      await call(`amq.request.${topic}`, bytesOf({ sku: 7 }), json)
+      return (await commitIndex()) > before
+    }
+    // A stored reply grows the log in every call. The node's own entries do that only now and then.
+    if (noAck) await eventually(async () => expect(await growsTheLog()).toBe(false))
+    else expect(await growsTheLog()).toBe(true)
 
     const error = await call(`amq.request.${topic}`, bytesOf({ sku: 0 }), { ...json, correlationId: 'b' })
     const contentType = 'application/x-meshmq-error'
