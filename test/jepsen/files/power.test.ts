@@ -34,7 +34,7 @@ beforeAll(() => {
   correct = compileProduct(path.join(folder, 'sound'))
   unsynced = compileProduct(path.join(folder, 'hasty'), {
     file: 'node/storage/files/node-files.ts',
-    line: 'return O_RDWR | (O_DSYNC ?? 0) | (create',
+    line: 'return O_RDWR | (isSynced ? (O_DSYNC ?? 0) : 0) | (create',
     instead: 'return O_RDWR | (create',
   })
 }, 600_000)
