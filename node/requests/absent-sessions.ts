@@ -1,9 +1,11 @@
 /**
  * Tracks recently detached sessions. A client that lost its socket cannot be distinguished from one that was killed, so
  * each gets the same grace period as for its deliveries. In that time it may reconnect and answer its requests. After
- * that, or when its session has ended, it counts as gone.
+ * that, or when its session has ended, it counts as gone. The client of a lost node gets longer, since the cluster may
+ * notice that a node is silent before the client does.
  */
 import type { Clock } from '../../raft/index.ts'
+import { STREAM_SILENCE_MS } from '../../wire/frames/requests.ts'
 import { every } from '../base/clock.ts'
 
 /** How often detached sessions are checked for the end of their grace period, milliseconds. */
@@ -17,6 +19,9 @@ export interface AbsentSessionsOptions {
   readonly expectedMs: number
   readonly onGone: (sessions: ReadonlySet<number>) => void
 }
+
+/** Why a session is absent. */
+type Cause = 'ended' | 'disconnected' | 'nodeLost'
 
 interface Absence {
   readonly sinceMs: number
@@ -34,14 +39,20 @@ export class AbsentSessions {
   }
 
   /**
-   * Records that a session was detached. `isOver` is true if the session has ended. Even then the session counts as
-   * gone only at the next periodic check, since its last replies may still be in transit.
+   * Records that a session was detached. Even a session that has ended counts as gone only at the next periodic check,
+   * since its last replies may still be in transit.
    */
-  detached(session: number, isOver: boolean): void {
+  detached(session: number, cause: Cause): void {
     const { clock, graceMs } = this.#options
     const nowMs = clock.now()
-    this.#absences.set(session, { sinceMs: nowMs, goneMs: nowMs + (isOver ? POLL_MS : graceMs), isGone: false })
+    const waitMs = cause === 'ended' ? POLL_MS : cause === 'nodeLost' ? Math.max(graceMs, STREAM_SILENCE_MS) : graceMs
+    this.#absences.set(session, { sinceMs: nowMs, goneMs: nowMs + waitMs, isGone: false })
     this.#stopPolling ??= every(clock, POLL_MS, () => this.#poll())
+  }
+
+  /** Whether the session is detached, and its grace period has not ended. */
+  isAwaited(session: number): boolean {
+    return this.#absences.get(session)?.isGone === false
   }
 
   attached(session: number): void {

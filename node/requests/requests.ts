@@ -358,7 +358,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     else if (effect.type === 'detached') {
       if (effect.reason === 'moved') this.#moves.left(effect.to)
       const { to, reason } = effect
-      this.#absent.detached(to.session, reason === 'closed' || reason === 'expired' || reason === 'slowConsumer')
+      const hasEnded = reason === 'closed' || reason === 'expired' || reason === 'slowConsumer'
+      const mayMove = reason === 'nodeLost' && !this.#options.replica.machine.sessions.isLocal(to.session)
+      this.#absent.detached(to.session, hasEnded ? 'ended' : mayMove ? 'nodeLost' : 'disconnected')
     }
   }
 
@@ -418,7 +420,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   #watch(responder: number): void {
     const { machine } = this.#options.replica
     if (responder === 0 || machine.sessions.get(responder)?.attachment !== undefined) return
-    this.#absent.detached(responder, this.#moves.hasEnded(responder))
+    if (this.#moves.hasEnded(responder)) this.#absent.detached(responder, 'ended')
+    else if (!this.#absent.isAwaited(responder)) this.#absent.detached(responder, 'disconnected')
   }
 
   #problem(

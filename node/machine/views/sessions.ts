@@ -57,6 +57,11 @@ export class SessionsView extends View {
     for (const session of boot.sessions) if (currentAttachment(session) !== undefined) yield sessionInfoOf(session)
   }
 
+  /** Whether the session's client runs in the process of its node, and so cannot move to another. */
+  isLocal(id: number): boolean {
+    return this.state.sessions.get(id)?.isLocal === true
+  }
+
   /** The attachments of the sessions whose clients run in the process of this node. */
   *localAttachments(node: string): IterableIterator<Attachment> {
     for (const session of this.state.boots.get(node)?.sessions ?? []) {
