@@ -1,5 +1,5 @@
 /**
- * Collects the garbage of a node's thread when its start or its load has ended (docs/internals/adr/0025). V8 collects
+ * Collects the garbage of a node's thread when its start or its load has ended (docs/internals/adr/0101). V8 collects
  * only while a thread allocates, so an idle node would keep the heap and the buffers of its last messages.
  *
  * A forced collection also discards optimized code, so the next few thousand messages take 1.4 times the CPU time. A
@@ -8,6 +8,7 @@
  * The thread must be the node's alone, so a node on the main thread of a service does not do this.
  */
 import { performance } from 'node:perf_hooks'
+import process from 'node:process'
 import { getHeapStatistics } from 'node:v8'
 import { backgroundClock, every } from '../base/clock.ts'
 
@@ -21,7 +22,7 @@ const IDLE_UTILIZATION = 0.05
 const COLLECTIONS = 4
 /** A larger heap is not collected when idle, because a collection pauses the node for about 2 ms per MiB. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024
-/** An idle node forces a collection only if its heap and its buffers have grown by this much since the last one. */
+/** An idle node forces a collection only if its memory has grown by this much since the last one. */
 const GROWTH_BYTES_MIN = 16 * 1024 * 1024
 /** V8 frees the bytes of dead buffers on another thread, after the collection. */
 const SWEEP_MS = 1_000
@@ -31,7 +32,7 @@ export class IdleCollections {
   #left = COLLECTIONS
   #leastBytes = 0
 
-  /** `heldBytes` are those of the buffers and of the heap's pages, whether in use or not. */
+  /** `heldBytes` include all that a collection may return to the system, whether in use or not. */
   isDue(utilization: number, heapBytes: number, heldBytes: number): boolean {
     this.#leastBytes = Math.min(this.#leastBytes, heldBytes)
     if (utilization >= IDLE_UTILIZATION) this.#left = COLLECTIONS
@@ -51,7 +52,9 @@ export function collectWhenIdle(collect: () => void, trim?: () => unknown): void
   every(backgroundClock, PERIOD_MS, () => {
     const { utilization } = performance.eventLoopUtilization(before)
     const heap = getHeapStatistics()
-    if (collections.isDue(utilization, heap.used_heap_size, heap.total_physical_size + heap.external_memory)) {
+    // V8 may have freed the buffers of a burst by itself. Their pages then show only in the resident size.
+    const heldBytes = trim ? process.memoryUsage.rss() : heap.total_physical_size + heap.external_memory
+    if (collections.isDue(utilization, heap.used_heap_size, heldBytes)) {
       collect()
       if (trim !== undefined) backgroundClock.setTimer(SWEEP_MS, trim)
     }
