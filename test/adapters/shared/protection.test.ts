@@ -97,6 +97,19 @@ it('FLUSHDB deletes nothing if a key in memory has a protected name, which DEL m
   expect(await redis.del(name, `other-${name}`)).toBe(2)
 })
 
+it('FLUSHDB keeps the keys with protected names that are created while it runs', async () => {
+  const { name, redis } = await scene()
+  const keysOf = (prefix: string, length: number) => Array.from({ length }, (_, i) => `${prefix}.${i}`)
+  const fill = (keys: string[]) => redis.mset(keys.flatMap((key) => [key, 'value']))
+  for (let page = 0; page < 10; page++) await fill(keysOf(`other-${name}.${page}`, 1_000))
+  const before = await redis.dbsize()
+  const flushing = redisAt(mesh()).flushdb()
+  while ((await redis.dbsize()) === before);
+  await fill(keysOf(name, 100))
+  await flushing
+  expect(await redis.del(keysOf(name, 100))).toBe(100)
+})
+
 it('a virtual host with a protected queue keeps its other queues too', async () => {
   const [client, host] = [await sdk(), newName()]
   await client.admin.addVirtualHost(host)

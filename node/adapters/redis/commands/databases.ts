@@ -134,11 +134,14 @@ async function flush(connection: Connection, args: Args, databases: readonly num
   const { redis } = connection.services.host
   const [reads, raw] = [await readsOf(connection), await connection.client()]
   await refuseProtected(connection, reads, databases)
+  // A key with a protected name may be created after that check.
+  const mayDelete = (name: string) =>
+    redis.belongsToRedis(name) && protectingPattern(redis.protectedPatterns, name) === undefined
   let deleted = 0
   try {
     for (const database of databases) {
       for await (const names of pagesOf(connection, reads, database)) {
-        for (let left = names.filter((name) => keyOf(name, database) && redis.belongsToRedis(name)); left.length > 0;) {
+        for (let left = names.filter((name) => keyOf(name, database) && mayDelete(name)); left.length > 0;) {
           const transactions = left.map((name) => deletionOf(name, database))
           const { results, commands, stop } = await sendPipeline(redis, raw, transactions)
           deleted += results.length
