@@ -16,6 +16,7 @@ const list = Object.entries(propertyTable).map(([name, type], index) => {
 const MORE_FLAGS = 1
 
 export const noProperties = new Uint8Array(2)
+const noBytes = new Uint8Array(0)
 
 const writer = new FieldWriter()
 
@@ -99,12 +100,14 @@ function edit(
   let newFlags = 0
   for (const { name, type, flag } of list) {
     const first = reader.position
-    if ((flags & flag) !== 0) readField(reader, type)
-    const old = bytes.subarray(first, reader.position)
+    const wasThere = (flags & flag) !== 0
+    if (wasThere) readField(reader, type)
+    // Most properties are absent, and a view of nothing costs as much as any other.
+    const old = wasThere ? bytes.subarray(first, reader.position) : noBytes
     const replacement = replace(name, old)
-    if (replacement === undefined) writer.bytes(old)
-    else if (replacement.isThere) replacement.write(type)
-    if (replacement?.isThere ?? (flags & flag) !== 0) newFlags |= flag
+    if (replacement?.isThere) replacement.write(type)
+    else if (replacement === undefined && wasThere) writer.bytes(old)
+    if (replacement?.isThere ?? wasThere) newFlags |= flag
   }
   reader.finish()
   const edited = writer.take()
