@@ -25,7 +25,6 @@ export interface Viewer {
   seesStream(stream: string): boolean
   /** Whether messages are shown that have reached no queue and no stream. */
   readonly seesUnrouted: boolean
-  readonly seesUsers: boolean
 }
 
 /** Who waits for a look-up. */

@@ -31,6 +31,6 @@ export class Sight {
   }
 
   client([, name, user, protocol]: ClientRow): Client {
-    return { name, ...(user !== '' && this.#viewer.seesUsers && { user }), ...(protocol !== '' && { protocol }) }
+    return { name, ...(user !== '' && { user }), ...(protocol !== '' && { protocol }) }
   }
 }

@@ -14,7 +14,7 @@ import { SimulatedFiles } from '../simulation/simulated-files.ts'
 import { Random } from '../support/random.ts'
 
 export const DIRECTORY = '/journal'
-export const everything: Viewer = { seesCopy: () => true, seesStream: () => true, seesUnrouted: true, seesUsers: true }
+export const everything: Viewer = { seesCopy: () => true, seesStream: () => true, seesUnrouted: true }
 
 export type Published = MessageAttributes & { readonly properties?: MessageProperties }
 export const withId = (correlationId: string): Published => ({ properties: { correlationId } })

@@ -19,7 +19,7 @@ type Found = Findings['messages'][number]
 type MessageId = Pick<Found, 'session' | 'sequence'>
 
 /** For a message that the user is already known to see. */
-const SEES_ALL: Viewer = { seesCopy: () => true, seesStream: () => true, seesUnrouted: true, seesUsers: true }
+const SEES_ALL: Viewer = { seesCopy: () => true, seesStream: () => true, seesUnrouted: true }
 
 export async function readTimeline(
   { name: text = '', message }: QueryRequest<'timeline'>,
@@ -83,8 +83,6 @@ function viewerOf({ machine, session, permissions }: QueryContext): Viewer {
         permissions.seesOrigin(origin.queue, origin.owner?.user)),
     seesStream: (stream) => session.may('read stream', stream),
     seesUnrouted: isAdmin,
-    // `shownClient` needs the users.
-    seesUsers: true,
   }
 }
 
