@@ -14,6 +14,7 @@ const programs: Record<(typeof programNames)[number], () => Promise<unknown>> = 
   floor: () => import('./floor/main.ts'),
   journal: () => import('./journal/main.ts'),
   migrate: () => import('./migrate/main.ts'),
+  'mixed-soak': () => import('./mixed-soak/main.ts'),
   'node-memory': () => import('./node-memory/main.ts'),
 }
 

@@ -234,6 +234,7 @@ export const programNames = [
   'floor',
   'journal',
   'migrate',
+  'mixed-soak',
   'node-memory',
 ] as const
 

@@ -1,6 +1,6 @@
 /** Starts `meshmq start` processes of the built package on 127.0.0.1, as an operator would. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { on, once } from 'node:events'
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import type { NodeStatus } from '../../node/admin/index.ts'
@@ -12,6 +12,11 @@ import { sleep } from '../stats/figures.ts'
 const READY_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 20_000
 const RESPONSE_TIMEOUT_MS = 10_000
+/** With these arguments, a signal makes a node collect its garbage and send the size of its heap. */
+const HEAP_REPORT_ARGS = [
+  '--expose-gc',
+  "--import=data:text/javascript,process.on('SIGUSR2',()=>{gc();gc();process.send(process.memoryUsage())})",
+]
 
 /** The options that a cluster and its client processes need. */
 export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> & {
@@ -19,6 +24,10 @@ export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | '
   readonly protocol?: 'kafka' | 'sqs' | 'redis'
   /** Further flags of `meshmq start`. */
   readonly flags?: readonly string[]
+  /** Further flags that differ between the nodes. */
+  readonly flagsOf?: (node: number) => readonly string[]
+  /** Enables `liveHeapBytes`. */
+  readonly reportsHeap?: boolean
 }
 
 export class BenchCluster {
@@ -82,6 +91,7 @@ export class BenchCluster {
       (this.#options.build !== undefined && process.env.BENCH_BUILD_NODE) || process.execPath,
       [
         ...nodeArgs,
+        ...(this.#options.reportsHeap ? HEAP_REPORT_ARGS : []),
         readBuild(this.#options.build).program,
         'start',
         '--id',
@@ -92,6 +102,7 @@ export class BenchCluster {
         ...amqp,
         ...(this.#options.protocol === undefined ? [] : [`--${this.#options.protocol}`, this.protocolServers[i]!]),
         ...(this.#options.flags ?? []),
+        ...(this.#options.flagsOf?.(i) ?? []),
         '--log-level',
         'warn',
       ],
@@ -105,13 +116,22 @@ export class BenchCluster {
     })
   }
 
-  /** `kill -9`; resolves when the process is gone. */
-  async kill(i: number): Promise<void> {
+  /** Resolves when the process is gone. */
+  async kill(i: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#processes[i]
     if (child === undefined) throw new Error(`${nodeId(i)} does not run`)
     const gone = once(child, 'exit')
-    child.kill('SIGKILL')
+    child.kill(signal)
     await gone
+  }
+
+  /** The heap of a node after a garbage collection. Needs the option `reportsHeap`. */
+  async liveHeapBytes(i: number): Promise<number> {
+    const child = this.#processes[i]!
+    child.kill('SIGUSR2')
+    for await (const [message] of on(child, 'message', { close: ['exit'] }))
+      if (message.heapUsed !== undefined) return message.heapUsed
+    throw new Error(`${nodeId(i)} has ended`)
   }
 
   lastLogLine(i: number): string {

@@ -1,6 +1,7 @@
 /**
  * Compares a cluster that has many customers with one that has ten, and kills its leader: `npm run bench -- customers`.
- * Also compares pages that each follow a key with bare connections. Exits with 1 if a goal is missed.
+ * Also compares pages that each follow a key with bare connections, and readers that have rate quotas with those that
+ * have none. Exits with 1 if a goal is missed.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
@@ -14,6 +15,8 @@ import { Shop } from './shop.ts'
 
 const FEW = 10
 const CPU_RATIO_MAX = 1.5
+const READERS = 1_000
+const QUOTAS_RATIO_MAX = 1.25
 const RETURN_SECONDS_MAX = 30
 const IN_FLIGHT = 100
 /** Nodes send their heartbeats at this interval, so each run includes one round of them. */
@@ -23,7 +26,7 @@ const IDLE_RUN_MS = 57_500
 /** A reader's first two polls are shorter. */
 const IDLE_WARM_UP_MS = 31_000
 
-const FIGURES = ['memory', 'cpu', 'idle', 'return', 'keys']
+const FIGURES = ['memory', 'cpu', 'idle', 'return', 'keys', 'quotas']
 
 const text = (byDefault: string) => ({ type: 'string', default: byDefault }) as const
 const { values: flags } = parseArgs({
@@ -51,17 +54,28 @@ const directory = mkdtempSync(path.resolve(flags.dir, 'bench-customers-'))
 const provider = await startProvider()
 const shops: Shop[] = []
 
-/** Each sends some messages, and resolves with their number. */
-const loads: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
+/** Sends some messages, and resolves with their number. */
+type Load = (shop: Shop) => Promise<number>
+
+const loads: Readonly<Record<string, Load>> = {
   [`${IN_FLIGHT} at a time, to one customer`]: (shop) =>
     Promise.all(Array.from({ length: IN_FLIGHT }, () => shop.notify(0))).then(() => IN_FLIGHT),
   'one at a time, to the customers in turn': (shop) => shop.notify().then(() => 1),
 }
+const announcements: Readonly<Record<string, Load>> = {
+  '10 a second': (shop) => Promise.all([shop.announce(), sleep(100)]).then(() => 1),
+  'at full rate': async (shop) => {
+    await Promise.all(Array.from({ length: IN_FLIGHT }, () => shop.announce()))
+    await shop.delivered()
+    return IN_FLIGHT
+  },
+}
 
 try {
   console.log(describeMachine())
-  if (figures.some((name) => name !== 'keys')) await measureSubscribers()
+  if (figures.some((name) => name !== 'keys' && name !== 'quotas')) await measureSubscribers()
   if (figures.includes('keys')) await measureKeys()
+  if (figures.includes('quotas')) await measureQuotas()
 } finally {
   await Promise.all(shops.map((shop) => shop.stop()))
   if (flags.profile === '') rmSync(directory, { recursive: true, force: true })
@@ -105,38 +119,61 @@ async function measureKeys(): Promise<void> {
   console.log(`Seconds until each page has one notice of a burst: ${formatFigure(await secondsOfBurst(following))}`)
 }
 
+async function measureQuotas(): Promise<void> {
+  const both = [await openShop(), await openShop(split(flags.profile))]
+  await both[0]!.removeRateQuotas()
+  for (const shop of both) {
+    await shop.addPrices()
+    await shop.addCustomers(provider, READERS, 'read')
+  }
+  const header = ["The nodes' CPU time for a delivery, µs", 'Without rate quotas', 'With them', 'Ratio']
+  const lines = [header, header.map(() => '---')]
+  for (const [name, load] of Object.entries(announcements)) {
+    const runs = await takeTurns(both, async (shop) => READERS * (await load(shop)))
+    const ratio = median(runs[1]!.map((us, round) => us / runs[0]![round]!))
+    lines.push([name, ...runs.map((each) => formatRuns(each)), judged(ratio, QUOTAS_RATIO_MAX)])
+  }
+  console.log(lines.map(tableLine).join(''))
+}
+
 async function measureMemory(shop: Shop, activity: Activity = 'subscribe'): Promise<void> {
   const measure = async () => [await shop.heapBytes(), totalResidentBytes(shop.cluster.pids)] as const
   const before = await measure()
   const seconds = await secondsOf(() => shop.addCustomers(provider, count, activity))
   const [heap, resident] = (await measure()).map((bytes, i) => formatFigure((bytes - before[i]!) / count / 1_000))
-  const done = { subscribe: ' and subscribed', follow: ' and begun to follow their keys', none: '' }[activity]
+  const done = { subscribe: ' and subscribed', follow: ' and begun to follow their keys', read: '', none: '' }[activity]
   console.log(`${count} customers have logged in${done} in ${formatFigure(seconds)} s`)
   console.log(`Memory for each, on all three nodes together: ${heap} kB of live heap, ${resident} kB resident`)
 }
 
-/** The clusters take turns, and the first round is a warm-up. The CPU time includes the heartbeats of idle customers. */
+/** The CPU time includes the heartbeats of idle customers. */
 async function measureMessages(many: Shop): Promise<void> {
   const few = await openShop()
   await few.addCustomers(provider, FEW)
   const header = ["The nodes' CPU time for a message, µs", `${FEW} customers`, `${count} customers`, 'Ratio']
   const lines = [header, header.map(() => '---')]
   for (const [name, load] of Object.entries(loads)) {
-    const runs: [number[], number[]] = [[], []]
-    for (let round = 0; round <= reps; round++) {
-      for (const [i, shop] of [few, many].entries()) {
-        const cpu = meterCpu(shop.cluster.pids)
-        let messages = 0
-        for (const endMs = performance.now() + RUN_MS; performance.now() < endMs;) messages += await load(shop)
-        await shop.delivered()
-        if (round > 0) runs[i]!.push((cpu().total / messages) * 1e6)
-      }
-    }
-    const ratio = median(runs[1]) / median(runs[0])
+    const runs = await takeTurns([few, many], load)
+    const ratio = median(runs[1]!) / median(runs[0]!)
     lines.push([name, ...runs.map((each) => formatRuns(each)), judged(ratio, CPU_RATIO_MAX)])
   }
   console.log(lines.map(tableLine).join(''))
   await few.stop()
+}
+
+/** Returns each cluster's microseconds of CPU time for a message in each round. The first round is a warm-up. */
+async function takeTurns(shops: readonly Shop[], load: Load): Promise<number[][]> {
+  const runs = shops.map((): number[] => [])
+  for (let round = 0; round <= reps; round++) {
+    for (const [i, shop] of shops.entries()) {
+      const cpu = meterCpu(shop.cluster.pids)
+      let messages = 0
+      for (const endMs = performance.now() + RUN_MS; performance.now() < endMs;) messages += await load(shop)
+      await shop.delivered()
+      if (round > 0) runs[i]!.push((cpu().total / messages) * 1e6)
+    }
+  }
+  return runs
 }
 
 async function measureIdle(shop: Shop): Promise<void> {

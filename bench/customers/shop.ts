@@ -14,9 +14,8 @@ import type { Provider } from './provider.ts'
 const CUSTOMERS_PER_PROCESS = 5_000
 const NOTICES_IN_FLIGHT = 1_000
 const POLL_MS = 20
+const PRICE = new Uint8Array(128)
 const DELIVERY_MS_MAX = 120_000
-/** With these options, a signal makes a node collect its garbage and log the size of its heap. */
-const NODE_OPTIONS = `--expose-gc --import "data:text/javascript,process.on('SIGUSR2',()=>{gc();gc();console.log(process.memoryUsage().heapUsed)})"`
 
 const { connect } = (await import(readBuild().sdk)) as typeof import('../../client/index.ts')
 
@@ -37,10 +36,10 @@ export class Shop {
     const [config, token] = [path.join(options.directory, 'config.json'), randomUUID()]
     mkdirSync(options.directory, { recursive: true })
     writeFileSync(config, JSON.stringify({ issuers: provider.issuers, tokens: [token], secret: randomUUID() }))
-    process.env.NODE_OPTIONS = NODE_OPTIONS
     const cluster = await BenchCluster.start({
       ...options,
       on: 'leader',
+      reportsHeap: true,
       flags: ['--config', config],
     } as ClusterOptions)
     const shop = new Shop(
@@ -50,7 +49,7 @@ export class Shop {
     )
     await shop.#service.admin.setUser('customer', {
       trust: { 'shop:aud=web': true },
-      rights: { subscribe: ['inbox.{{sub}}.#'], read: ['#key:notices/{{sub}}.#'] },
+      rights: { subscribe: ['inbox.{{sub}}.#'], read: ['#key:notices/{{sub}}.#', 'prices'] },
       quotas: {
         messagesPerSecond: 20,
         bytesPerSecond: 65_536,
@@ -76,6 +75,21 @@ export class Shop {
       const keys = this.#freeKeys.slice(at, at + NOTICES_IN_FLIGHT)
       await Promise.all(keys.map((key) => stream.append('welcome', 'old', { key })))
     }
+  }
+
+  /** Creates a stream that all customers may read. */
+  async addPrices(): Promise<void> {
+    await this.#service.stream('prices').declare({ retention: 'forever' })
+  }
+
+  async removeRateQuotas(): Promise<void> {
+    await this.#service.admin.setUser('customer', { quotas: { messagesPerSecond: null, bytesPerSecond: null } })
+  }
+
+  /** Appends one message that all customers read. */
+  announce(): Promise<unknown> {
+    this.#sent += this.#subjects.length
+    return this.#service.stream('prices').append('price', PRICE)
   }
 
   /** Resolves when all these customers have logged in and begun their activity. */
@@ -114,14 +128,8 @@ export class Shop {
 
   /** The live heap of the three nodes together, after a garbage collection. */
   async heapBytes(): Promise<number> {
-    const { cluster } = this
     let bytes = 0
-    for (const [i, pid] of cluster.pids.entries()) {
-      const before = cluster.lastLogLine(i)
-      process.kill(pid, 'SIGUSR2')
-      while (cluster.lastLogLine(i) === before) await sleep(POLL_MS)
-      bytes += Number(cluster.lastLogLine(i))
-    }
+    for (const i of this.cluster.urls.keys()) bytes += await this.cluster.liveHeapBytes(i)
     return bytes
   }
 

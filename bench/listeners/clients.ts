@@ -3,6 +3,7 @@ import { AckPolicy, DeliverPolicy, jetstream, jetstreamManager, RetentionPolicy 
 import { connect as connectNats } from '@nats-io/transport-node'
 import type { Socket } from 'socket.io-client'
 import { loadSdk } from '../clients/meshmq.ts'
+import { forEach } from '../for-each.ts'
 
 /** How the receivers get their messages. Socket.IO has only broadcasts. */
 export type Path = 'broadcast' | 'private queue' | 'durable queue' | 'stream'
@@ -57,10 +58,6 @@ function meshmq(path: Path, name: string): Product {
       return reader
     },
   }
-}
-
-async function forEach<T>(items: AsyncIterable<T>, handle: (item: T) => void): Promise<void> {
-  for await (const item of items) handle(item)
 }
 
 /** A queue is a consumer of a JetStream stream with interest retention, and a reader is an ordered consumer. */
