@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
+import { loadSdk } from '../clients/meshmq.ts'
 import { formatFigure, formatRuns, median, sleep } from '../stats/figures.ts'
 import { meterThreads } from '../stats/system.ts'
 import { correlationIdOf } from './replica.ts'
@@ -19,17 +20,21 @@ const loads = [
   { name: 'One at a time, correlation ids', messages: 250, window: 1, hasIds: true },
 ]
 
+type Load = (typeof loads)[number]
+
 export async function compareClusters(directory: string, port: number, reps: number) {
   const brokers: MeshmqBroker[] = []
+  const clients = new AsyncDisposableStack()
   try {
-    const runs = []
-    for (const [i, options] of [{}, { journalBytesMax: 0 }].entries()) {
+    // Both start together. Otherwise the first would begin the rounds with the small heaps of idle nodes (ADR 101).
+    const starts = [{}, { journalBytesMax: 0 }].map(async (options, i) => {
       const config = path.join(directory, `${i}.json`)
       writeFileSync(config, JSON.stringify(options))
       const place = { directory: path.join(directory, `${i}`), port: port + 10 * i, flags: ['--config', config] }
-      brokers.push(await MeshmqBroker.start({ ...place, build: undefined, on: 'leader', profile: [] }))
-      runs.push(await prepare(brokers[i]!))
-    }
+      brokers[i] = await MeshmqBroker.start({ ...place, build: undefined, on: 'leader', profile: [] })
+      return await prepare(brokers[i], clients)
+    })
+    const runs = await Promise.all(starts)
     const rows = [['µs of all nodes for a message', 'With the journal', 'Without', 'Ratio in each round']]
     let isMet = true
     for (const load of loads) {
@@ -47,13 +52,15 @@ export async function compareClusters(directory: string, port: number, reps: num
     }
     return { rows, isMet }
   } finally {
+    await clients.disposeAsync()
     await Promise.all(brokers.map((broker) => broker.stop()))
   }
 }
 
 /** Returns a function that publishes a load's messages, and resolves when all are handled. */
-async function prepare(broker: MeshmqBroker): Promise<(load: (typeof loads)[number]) => Promise<void>> {
-  const { client } = broker
+async function prepare(broker: MeshmqBroker, clients: AsyncDisposableStack): Promise<(load: Load) => Promise<void>> {
+  // A follower would have to forward the messages, so both clusters have their client at the leader.
+  const client = clients.use(await (await loadSdk()).connect({ servers: await broker.clientUrl() }))
   await broker.declare('orders', ['orders'], {})
   let [published, handled] = [0, 0]
   let onHandled = () => {}
