@@ -5,6 +5,7 @@ import { inGroups } from '../in-groups.ts'
 import { startPeer } from '../protocols/servers.ts'
 import { BODY, beside, type Feature, forEach, type Interface, rowsWith, TEXT, textOf } from './feature.ts'
 import { calls } from './scope.ts'
+import { openSdk } from './sdk.ts'
 
 const CONTENT = Buffer.from(TEXT)
 const QUORUM = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
@@ -192,9 +193,39 @@ const features: Feature[] = [
   ],
 ]
 
+/** RabbitMQ has none of these. */
+const withSdk: Feature[] = [
+  [
+    'call a service of the SDK',
+    BODY,
+    on(async (scope) => {
+      const { channel, name, size, arrived, delivered } = scope
+      const [content, replyTo] = [Buffer.from(textOf(size)), 'amq.rabbitmq.reply-to']
+      await (await openSdk(scope)).client.respond(name, ({ body }) => body)
+      await channel.consume(replyTo, (reply) => arrived(reply?.content.equals(content), true), { noAck: true })
+      return delivered(20, () => channel.sendToQueue(`amq.request.${name}`, content, { replyTo }))
+    }),
+  ],
+  [
+    "report a job's result",
+    forEach(1, 32, 'KiB'),
+    on(async (scope) => {
+      const { channel, size } = scope
+      const queue = await (await openSdk(scope)).newQueue({ results: { ttlMs: 10_000 } })
+      const result = textOf(size)
+      await channel.consume(queue.name, (job) => {
+        if (job === null) return
+        channel.sendToQueue(`amq.job.${job.fields.deliveryTag}`, Buffer.from(result), { contentType: 'text/plain' })
+        channel.ack(job)
+      })
+      return calls(20, async () => equal(await queue.result((await queue.send(TEXT)).id), result))
+    }),
+  ],
+]
+
 export const amqp: Interface = {
   name: 'AMQP',
   kind: 'jobs',
-  features,
-  peer: { name: 'rabbitmq', start: startPeer, prepareOf: ([, , prepare]) => prepare },
+  features: [...features, ...withSdk],
+  peer: { name: 'rabbitmq', start: startPeer, prepareOf: (row) => (withSdk.includes(row) ? undefined : row[2]) },
 }

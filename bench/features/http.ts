@@ -1,6 +1,6 @@
 /** The features of a node's HTTP endpoints. */
 import { equal, ok } from 'node:assert/strict'
-import { BODY, beside, type Feature, fill, forEach, type Interface, rowsWith, textOf } from './feature.ts'
+import { BODY, beside, type Feature, fill, forEach, HOUR_MS, type Interface, rowsWith, textOf } from './feature.ts'
 import { calls } from './scope.ts'
 import { openSdk } from './sdk.ts'
 
@@ -38,6 +38,29 @@ const features: Feature[] = [
       const text = textOf(size)
       await (await newQueue()).consume(({ body }) => arrived(body, text))
       return delivered(10, () => call(`http://${address}/publish/${name}`, { method: 'POST', body: text }))
+    }),
+  ],
+  [
+    'POST /request',
+    BODY,
+    on(async ({ client, address, name, size }) => {
+      const body = textOf(size)
+      await client.respond(name, (request) => request.body)
+      return calls(10, async () =>
+        ok((await call(`http://${address}/request/${name}`, { method: 'POST', body })).includes(body)),
+      )
+    }),
+  ],
+  [
+    'POST /send, and wait for the job',
+    BODY,
+    on(async ({ newQueue, address, size }) => {
+      const [queue, body] = [await newQueue({ results: { ttlMs: HOUR_MS } }), textOf(size)]
+      await queue.consume(() => 'done')
+      return calls(10, async () => {
+        const { id } = JSON.parse(await call(`http://${address}/send/${queue.name}`, { method: 'POST', body }))
+        equal(JSON.parse(await call(`http://${address}/job/${queue.name}/${id}?waitMs=60000`, {})).result, 'done')
+      })
     }),
   ],
   get('/readyz', OTHERS, 'ok'),

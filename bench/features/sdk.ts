@@ -315,6 +315,15 @@ const jobs: Feature[] = [
       return delivered(10, (i) => schedule(i).then(() => client.runSchedule(`${name}.${i % size}`)))
     }),
   ],
+  [
+    'timeline',
+    beside(1_000, 100_000, 'messages'),
+    on(async ({ newQueue, client, name, size }) => {
+      const queue = await newQueue()
+      await fill(size, (i) => queue.send(TEXT, { correlationId: `${name}-${i}` }))
+      return calls(1, async (i) => equal((await client.timeline(`${name}-${scattered(i, size)}`)).messages.length, 1))
+    }),
+  ],
   quietStatus('waiting'),
   quietStatus('completed'),
 ]
@@ -407,6 +416,18 @@ const streams: Feature[] = [
       return calls(1, async (i) => {
         for await (const { offset } of stream.read({ from: { offset: scattered(i, size) } }))
           return equal(offset, scattered(i, size))
+      })
+    }),
+  ],
+  [
+    'stream.read of one key',
+    KEYS,
+    on(async ({ newStream, size }) => {
+      const stream = await newStream({ keys: true, maxKeys: size })
+      await fill(size, (i) => stream.append('event', TEXT, { key: `${i}` }))
+      return calls(1, async (i) => {
+        const messages = stream.read({ key: `${scattered(i, size)}`, from: 'first', follow: false })
+        equal((await Array.fromAsync(messages)).length, 1)
       })
     }),
   ],
