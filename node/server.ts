@@ -25,6 +25,7 @@ import {
 import { fetchDocument } from './auth/fetch-document.ts'
 import { atMostEvery, backgroundClock, systemClock } from './base/clock.ts'
 import { withinHeap } from './base/memory-budget.ts'
+import { residentBytes } from './base/resident-memory.ts'
 import { stoppedError } from './base/stopped.ts'
 import { S3Client } from './bucket/s3/client.ts'
 import { HttpCalls, OPEN_BYTES_MAX } from './calls/http-calls.ts'
@@ -278,7 +279,7 @@ export class Node {
       bootstrapsAtOnce: process.env.MESHMQ_BOOTSTRAP_AT_ONCE === '1',
       fetchDocument,
       isWriteStalled: () => this.#stallDetector.isStalled,
-      memoryBytes: () => process.memoryUsage.rss(),
+      memoryBytes: residentBytes,
       describeProcess: processDescriber(config.diskReserveBytes, limit),
       heap: parts.heap,
       durations: metrics,

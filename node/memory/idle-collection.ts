@@ -8,9 +8,9 @@
  * The thread must be the node's alone, so a node on the main thread of a service does not do this.
  */
 import { performance } from 'node:perf_hooks'
-import process from 'node:process'
 import { getHeapStatistics } from 'node:v8'
 import { backgroundClock, every } from '../base/clock.ts'
+import { residentBytes } from '../base/resident-memory.ts'
 
 const PERIOD_MS = 10_000
 /** The thread counts as idle if its event loop was busy for less than this fraction of the last `PERIOD_MS`. */
@@ -53,7 +53,7 @@ export function collectWhenIdle(collect: () => void, trim?: () => unknown): void
     const { utilization } = performance.eventLoopUtilization(before)
     const heap = getHeapStatistics()
     // V8 may have freed the buffers of a burst by itself. Their pages then show only in the resident size.
-    const heldBytes = trim ? process.memoryUsage.rss() : heap.total_physical_size + heap.external_memory
+    const heldBytes = trim ? residentBytes() : heap.total_physical_size + heap.external_memory
     if (collections.isDue(utilization, heap.used_heap_size, heldBytes)) {
       collect()
       if (trim !== undefined) backgroundClock.setTimer(SWEEP_MS, trim)

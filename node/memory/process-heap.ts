@@ -6,6 +6,7 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import v8, { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { measureMemory, runInNewContext } from 'node:vm'
 import { heapLimitBytes } from '../base/heap-limit.ts'
+import { residentBytes } from '../base/resident-memory.ts'
 import type { Heap } from './heap-watch.ts'
 
 /** The elements of an array that is just too small for V8's space for large objects. */
@@ -93,6 +94,6 @@ export class ProcessHeap implements Heap {
 
   containerShare(): number {
     const limitBytes = process.constrainedMemory()
-    return limitBytes ? process.memoryUsage.rss() / limitBytes : 0
+    return limitBytes ? residentBytes() / limitBytes : 0
   }
 }

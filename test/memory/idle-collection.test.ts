@@ -45,6 +45,21 @@ it('The collector frees buffers, and the program gets no global for it', async (
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('undefined undefined\n')
 })
 
+// Windows has no such limit.
+it.skipIf(process.platform === 'win32')('The resident size is known while no file descriptor is free', async () => {
+  const program = `
+    import { openSync } from 'node:fs'
+    import { residentBytes } from '${new URL('../../node/base/resident-memory.ts', import.meta.url)}'
+    console.log(residentBytes() > 0)
+    try {
+      for (let i = 0; i < 64; i++) openSync('/dev/null', 'r')
+    } catch ({ code }) {
+      console.log(code, residentBytes() > 0)
+    }`
+  const args = ['-c', 'ulimit -n 64 && exec "$0" --input-type=module --eval "$1"', process.execPath, program]
+  expect((await promisify(execFile)('sh', args, { env: { NO_COLOR: '1' } })).stdout).toBe('true\nEMFILE true\n')
+})
+
 it("A node's code does not load undici", async () => {
   const program = `
     await import('${new URL('../../node/server.ts', import.meta.url)}')

@@ -3,7 +3,9 @@
  * cannot be stopped: each embedded node would leak one set.
  */
 import { performance } from 'node:perf_hooks'
+import { getHeapStatistics } from 'node:v8'
 import type { Registry } from 'prom-client'
+import { residentBytes } from '../../base/resident-memory.ts'
 import type { LoopDelays } from '../loop-stall.ts'
 import { addCounter, addGauge, addGauges } from './series.ts'
 
@@ -15,15 +17,15 @@ export interface DescriptorStats {
 
 export async function addProcess(registry: Registry, descriptors: DescriptorStats | undefined): Promise<void> {
   const cpu = process.cpuUsage()
-  const memory = process.memoryUsage()
+  const heap = getHeapStatistics()
   const loop = performance.eventLoopUtilization()
   addCounter(registry, 'process_cpu_user_seconds_total', 'CPU time in user mode', cpu.user / 1e6)
   addCounter(registry, 'process_cpu_system_seconds_total', 'CPU time in system mode', cpu.system / 1e6)
   addGauge(registry, 'process_start_time_seconds', 'Start of the process, Unix time', performance.timeOrigin / 1e3)
-  addGauge(registry, 'process_resident_memory_bytes', 'Resident memory', memory.rss)
-  addGauge(registry, 'nodejs_heap_size_total_bytes', 'Size of the JavaScript heap', memory.heapTotal)
-  addGauge(registry, 'nodejs_heap_size_used_bytes', 'Used part of the JavaScript heap', memory.heapUsed)
-  addGauge(registry, 'nodejs_external_memory_bytes', 'Memory outside the heap, buffers included', memory.external)
+  addGauge(registry, 'process_resident_memory_bytes', 'Resident memory', residentBytes())
+  addGauge(registry, 'nodejs_heap_size_total_bytes', 'Size of the JavaScript heap', heap.total_heap_size)
+  addGauge(registry, 'nodejs_heap_size_used_bytes', 'Used part of the JavaScript heap', heap.used_heap_size)
+  addGauge(registry, 'nodejs_external_memory_bytes', 'Memory outside the heap, buffers included', heap.external_memory)
   addCounter(registry, 'nodejs_eventloop_active_seconds_total', 'Time the event loop was busy', loop.active / 1e3)
   addCounter(registry, 'nodejs_eventloop_idle_seconds_total', 'Time the event loop waited', loop.idle / 1e3)
   const open = await descriptors?.count()

@@ -104,7 +104,8 @@ it('FLUSHDB keeps the keys with protected names that are created while it runs',
   for (let page = 0; page < 10; page++) await fill(keysOf(`other-${name}.${page}`, 1_000))
   const before = await redis.dbsize()
   const flushing = redisAt(mesh()).flushdb()
-  while ((await redis.dbsize()) === before);
+  // The flush has ten pages, and each waits for a commit.
+  while ((await Promise.race([flushing, redis.dbsize()])) === before);
   await fill(keysOf(name, 100))
   await flushing
   expect(await redis.del(keysOf(name, 100))).toBe(100)

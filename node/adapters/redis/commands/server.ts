@@ -1,9 +1,11 @@
 /** INFO, ROLE, WAIT, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 
 import { arch, machine, totalmem, type } from 'node:os'
+import { getHeapStatistics } from 'node:v8'
 import { hasClaims } from '../../../../wire/model/permissions/principal.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { heapLimitBytes } from '../../../base/heap-limit.ts'
+import { residentBytes } from '../../../base/resident-memory.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../../../redis-keyspace/base/arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../../../redis-keyspace/base/replies.ts'
@@ -41,7 +43,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
   }),
   Memory({ services }) {
     const { usedBytes, peakBytes, limitBytes } = services.host.redis.memory
-    const { rss, heapUsed, external } = process.memoryUsage()
+    const [rss, heap] = [residentBytes(), getHeapStatistics()]
     return {
       ...sizeFields('used_memory', usedBytes),
       ...sizeFields('used_memory_rss', rss),
@@ -49,7 +51,7 @@ const sections: Readonly<Record<string, (connection: Connection) => Fields>> = {
       ...sizeFields('total_system_memory', totalmem()),
       ...sizeFields('maxmemory', limitBytes),
       maxmemory_policy: 'noeviction',
-      mem_fragmentation_ratio: (rss / (heapUsed + external)).toFixed(2),
+      mem_fragmentation_ratio: (rss / (heap.used_heap_size + heap.external_memory)).toFixed(2),
     }
   },
   Persistence: ({ services }) => ({ loading: Number(!services.host.cluster.isReady) }),
