@@ -26,7 +26,7 @@ export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | '
   readonly flags?: readonly string[]
   /** Further flags that differ between the nodes. */
   readonly flagsOf?: (node: number) => readonly string[]
-  /** Enables `liveHeapBytes`. */
+  /** Enables `liveMemory`. */
   readonly reportsHeap?: boolean
 }
 
@@ -125,12 +125,11 @@ export class BenchCluster {
     await gone
   }
 
-  /** The heap of a node after a garbage collection. Needs the option `reportsHeap`. */
-  async liveHeapBytes(i: number): Promise<number> {
+  /** The memory of a node after a garbage collection. Needs the option `reportsHeap`. */
+  async liveMemory(i: number): Promise<NodeJS.MemoryUsage> {
     const child = this.#processes[i]!
     child.kill('SIGUSR2')
-    for await (const [message] of on(child, 'message', { close: ['exit'] }))
-      if (message.heapUsed !== undefined) return message.heapUsed
+    for await (const [message] of on(child, 'message', { close: ['exit'] })) if (message.heapUsed) return message
     throw new Error(`${nodeId(i)} has ended`)
   }
 

@@ -117,6 +117,7 @@ async function measureKeys(): Promise<void> {
   await bare.stop()
   // This also shows that the readers were alive.
   console.log(`Seconds until each page has one notice of a burst: ${formatFigure(await secondsOfBurst(following))}`)
+  await following.stop()
 }
 
 async function measureQuotas(): Promise<void> {

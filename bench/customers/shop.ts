@@ -129,7 +129,7 @@ export class Shop {
   /** The live heap of the three nodes together, after a garbage collection. */
   async heapBytes(): Promise<number> {
     let bytes = 0
-    for (const i of this.cluster.urls.keys()) bytes += await this.cluster.liveHeapBytes(i)
+    for (const i of this.cluster.urls.keys()) bytes += (await this.cluster.liveMemory(i)).heapUsed
     return bytes
   }
 

@@ -47,7 +47,7 @@ const cluster = await BenchCluster.start({
   flagsOf: (node) => PROTOCOLS.slice(2).map((protocol) => `--${protocol}=127.0.0.1:${portOf(protocol, node)}`),
 })
 const counts = Object.fromEntries(Object.keys(visits).map((name) => [name, { done: 0, failed: 0 }]))
-const series: Record<string, number[]> = { 'live heap, MB': [], descriptors: [], 'disk, MB': [] }
+const series: Record<string, number[]> = { 'live heap, MB': [], 'buffers, MB': [], descriptors: [], 'disk, MB': [] }
 
 try {
   console.log(describeMachine())
@@ -80,8 +80,8 @@ async function repeat(name: string, visit: Visit, site: Site, pauseMs: number): 
   }
 }
 
-function inTime(work: Promise<unknown>): Promise<unknown> {
-  const { promise, reject } = Promise.withResolvers()
+function inTime<T>(work: Promise<T>): Promise<T> {
+  const { promise, reject } = Promise.withResolvers<never>()
   const timer = setTimeout(() => reject(new Error(`no result in ${VISIT_MS_MAX} ms`)), VISIT_MS_MAX)
   return Promise.race([work, promise]).finally(() => clearTimeout(timer))
 }
@@ -94,8 +94,10 @@ async function watch(): Promise<void> {
   for (let minute = 1; minute <= minutes; minute++) {
     await sleep(startMs + 60_000 * minute - performance.now())
     if (cluster.pids.length < NODES) throw new Error(`a node has ended: see ${cluster.directory}`)
+    const { heapUsed, arrayBuffers } = await inTime(cluster.liveMemory(0))
     const figures = [
-      (await cluster.liveHeapBytes(0)) / 1e6,
+      heapUsed / 1e6,
+      arrayBuffers / 1e6,
       readdirSync(`/proc/${cluster.pid(0)}/fd`).length,
       (await bytesIn(path.join(cluster.directory, nodeId(0)))) / 1e6,
     ]
@@ -109,7 +111,7 @@ async function watch(): Promise<void> {
 /** Each of the two nodes is killed and stopped gracefully in turn. */
 async function restart(number: number): Promise<void> {
   const node = 1 + (number % 2)
-  await cluster.kill(node, number % 4 < 2 ? 'SIGKILL' : 'SIGTERM')
+  await inTime(cluster.kill(node, number % 4 < 2 ? 'SIGKILL' : 'SIGTERM'))
   cluster.startNode(node)
   await cluster.ready()
 }

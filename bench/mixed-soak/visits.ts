@@ -2,7 +2,7 @@
  * The load of the mixed soak. A visit connects, does some work, checks its result, and disconnects. Its names, keys and
  * identities are new each time, so that whatever a node keeps of them adds up.
  */
-import { equal } from 'node:assert/strict'
+import { equal, ok } from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { type EventEmitter, once } from 'node:events'
 import { SQS } from '@aws-sdk/client-sqs'
@@ -64,9 +64,10 @@ export async function prepare(service: Client): Promise<Site['credentials']> {
 const sdk: Visit = async ({ service }) => {
   const id = randomUUID()
   const options = (i: number) => ({ correlationId: id, key: `${id}-${i % 5}`, dedupId: `${id}-${i}` })
-  await Promise.all(times(MESSAGES, (i) => service.publish(`orders.${id}`, i, options(i))))
+  const orders = await Promise.all(times(MESSAGES, (i) => service.publish(`orders.${id}`, i, options(i))))
+  equal(await service.queue('orders').result(orders.at(-1)!.id), MESSAGES - 1)
   await Promise.all(times(MESSAGES, async () => equal((await service.request('ask.echo', TEXT)).body, TEXT)))
-  await service.timeline(id)
+  ok((await service.timeline(id)).messages.length > 0)
 }
 
 const page: Visit = async ({ service, provider, portOf }, opened) => {
@@ -94,7 +95,8 @@ const http: Visit = async ({ token, portOf }) => {
     return response.text()
   }
   equal(await call('/request/ask.echo', '7'), '7')
-  await call(`/job/orders/${JSON.parse(await call('/send/orders', '7')).id}?waitMs=10000`)
+  const { id } = JSON.parse(await call('/send/orders', '7'))
+  equal(JSON.parse(await call(`/job/orders/${id}?waitMs=30000`)).result, 7)
   await call('/metrics')
 }
 
@@ -123,7 +125,8 @@ const kafka: Visit = async ({ token, portOf }, opened) => {
     logLevel: kafkajs.logLevel.NOTHING,
   })
   const producer = client.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
-  const consumer = client.consumer({ groupId: 'readers', maxWaitTimeInMs: 500 })
+  const retry = { restartOnFailure: async () => false }
+  const consumer = client.consumer({ groupId: 'readers', maxWaitTimeInMs: 500, retry })
   for (const each of [producer, consumer]) opened.defer(() => each.disconnect())
   const [key, arrived] = [randomUUID(), Promise.withResolvers<void>()]
   await producer.connect()
@@ -145,6 +148,7 @@ const sqs: Visit = async ({ credentials, portOf }, opened) => {
   await client.sendMessageBatch({ QueueUrl, Entries: times(5, (i) => ({ Id: `${i}`, MessageBody: TEXT })) })
   // Taking more than was sent also clears what a failed visit has left.
   const { Messages = [] } = await client.receiveMessage({ QueueUrl, MaxNumberOfMessages: 10, WaitTimeSeconds: 5 })
+  equal(Messages[0]?.Body, TEXT)
   const Entries = Messages.map(({ ReceiptHandle }, i) => ({ Id: `${i}`, ReceiptHandle }))
   await client.deleteMessageBatch({ QueueUrl, Entries })
 }
