@@ -618,6 +618,7 @@ export class Client implements AsyncDisposable {
   /**
    * The first step of a graceful shutdown. Stops taking messages and requests, and waits until running handlers have
    * finished and everything that was sent has its outcome. Publishing and requesting remain possible until `close`.
+   * The listeners of broadcasts and the readers of streams also go on until then, and this call does not wait for them.
    *
    * Within a handler or a loop this call does not wait for the current message. Rejects only with `Validation`, for
    * invalid options.
@@ -637,9 +638,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client once every publish and settle has its outcome, but after `timeoutMs` at the latest. Publishes
-   * without an outcome then fail with `Closed`, and their `outcome` says whether they may have been stored. Pending
-   * requests fail too, and unsettled messages are redelivered.
+   * Closes the client once every publish, broadcast and settle has its outcome, but after `timeoutMs` at the latest.
+   * Publishes without an outcome then fail with `Closed`, and their `outcome` says whether they may have been stored.
+   * Pending requests fail too, and unsettled messages are redelivered.
    *
    * This call does not wait for handlers; use `drain` for that. But if a handler makes this call, its message is
    * acknowledged as usual, and the session ends after that. Rejects only with `Validation`, for invalid options.
@@ -701,10 +702,10 @@ export class Client implements AsyncDisposable {
     return { unfinished: counts.reduce((sum, count) => sum + count, 0) }
   }
 
-  /** Resolves when everything that was published and settled so far has its outcome. */
+  /** Resolves when everything that was published, broadcast and settled so far has its outcome. */
   #outcomes(): Promise<unknown> {
-    const { machineVersion, publisher, settles } = this.#session
-    const barriers = () => Promise.all([settles.barrier(), publisher.barrier()])
+    const { broadcaster, machineVersion, publisher, settles } = this.#session
+    const barriers = () => Promise.all([settles.barrier(), publisher.barrier(), broadcaster.barrier()])
     // First wait for the calls that need a newer machine version, because the publisher does not track them yet.
     return machineVersion.isWaitedFor ? machineVersion.drained().then(barriers) : barriers()
   }

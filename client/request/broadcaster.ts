@@ -68,13 +68,17 @@ export interface Listener extends AsyncDisposable {
 interface Call {
   readonly row: BroadcastCall
   isSent: boolean
-  /** Set while a handover waits for the call. */
+  /** Set once a handover, a `drain` or a `close` waits for the call. */
+  ended?: Promise<void>
   onEnd?: () => void
   readonly end: (result: number | MeshError) => void
 }
 
 export class Broadcaster {
-  /** The running handlers of all listeners. `close` and `drain` do not wait for them. */
+  /**
+   * The running handlers of all listeners. `drain` does not wait for them: they run without an async context, so a
+   * handler that calls `drain` would wait for itself.
+   */
   readonly tasks = new Tasks(this)
   readonly #context: SessionContext
   readonly #calls = new Map<number, Call>()
@@ -208,9 +212,19 @@ export class Broadcaster {
 
   /** Resolves when the calls that were sent so far have ended. A broadcast may wait at its node for a long fan-out. */
   answered(): Promise<unknown> {
-    return Promise.all(
-      [...this.#calls.values()].map((call) => call.isSent && new Promise<void>((resolve) => (call.onEnd = resolve))),
-    )
+    return this.#ended(({ isSent }) => isSent)
+  }
+
+  /** Resolves when all broadcasts so far have their outcomes, including those that are not sent yet. */
+  barrier(): Promise<unknown> {
+    const ended = () => this.#ended(({ row }) => row[0] === 'send')
+    return this.#validating?.then(ended) ?? ended()
+  }
+
+  #ended(isAwaited: (call: Call) => boolean): Promise<unknown> {
+    const calls = [...this.#calls.values()].filter(isAwaited)
+    for (const call of calls) call.ended ??= new Promise((resolve) => (call.onEnd = resolve))
+    return Promise.all(calls.map(({ ended }) => ended))
   }
 
   /** Only allowed while attached. */

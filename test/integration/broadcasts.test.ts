@@ -25,6 +25,18 @@ it('A broadcast reaches and counts the listeners of all nodes in order, from the
   await expect(sender.broadcast('prices.*', 1)).rejects.toMatchObject({ code: 'Validation' })
 })
 
+it.each(['drain', 'close'] as const)('`%s` waits for the broadcasts that nobody has awaited', async (method) => {
+  const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
+  const [sender, client] = [await mesh.client('n1'), await mesh.client('n1')]
+  await client.listen('news', () => {})
+  const outcomes: unknown[] = []
+  const push = (outcome: unknown) => outcomes.push(outcome)
+  for (const _ of upTo(100)) sender.broadcast('news', new Uint8Array(100_000)).then(push, push)
+  await sender[method]({ timeoutMs: 3_600_000 })
+  await new Promise(setImmediate)
+  expect(outcomes).toEqual(upTo(100).map(() => 1))
+})
+
 it('A slow listener holds nobody up, and is told how many messages it has missed', async () => {
   const mesh = closeAfterTest(await LoopbackMesh.start({}, 1))
   const [sender, client] = [await mesh.client('n1'), await mesh.client('n1')]
