@@ -40,8 +40,8 @@ it.each([
   ['Hebrew words before a number', 'אב גד 12', 'דגבא12'],
 ])('A text with %s leaves the sentence around it in order', async (_, text, shown) => {
   const page = await openDashboard(mesh.url('n1'), `messages/${encodeURIComponent(text)}`)
-  const sentence = page.getByText('An older one may')
-  expect(await drawn(sentence)).toContain(`key'${shown}'.Anolderone`)
+  const sentence = page.getByText('An older message may')
+  expect(await drawn(sentence)).toContain(`key'${shown}'.Bodies,headers`)
   expect(await sentence.textContent()).toContain(text)
   expect(await page.title()).not.toMatch(/\p{Bidi_Control}/u)
 })
