@@ -9,7 +9,8 @@ import { limits } from '../limits.ts'
 const forbidden = /[\s\u0000-\u001f\u007f*#]/u
 const escapedByte = /^%[0-9A-Fa-f]{2}/
 const escapes = /(?:%[0-9A-Fa-f]{2})+/g
-const plain = /^[\w-]+(?:\.[\w-]+)?$/
+/** Most names, which need no escapes. Their words and those of a prefix stay well below `topicWordsMax`. */
+const plain = /^[\w:/+=@-]+(?:\.[\w:/+=@-]+){0,7}$/
 
 /**
  * Escapes a name from another protocol, so that it is valid in the cluster. Distinct names stay distinct. If the caller
