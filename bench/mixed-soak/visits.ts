@@ -13,6 +13,7 @@ import kafkajs from 'kafkajs'
 import type { Client } from '../../client/index.ts'
 import { loadSdk } from '../clients/meshmq.ts'
 import type { Provider } from '../customers/provider.ts'
+import { listOf } from '../features/feature.ts'
 
 const MESSAGES = 50
 const TEXT = 'x'.repeat(1_024)
@@ -33,8 +34,6 @@ export interface Site {
 /** What a visit opens, it adds to `opened`, which the caller disposes of even if the visit hangs. */
 export type Visit = (site: Site, opened: AsyncDisposableStack) => Promise<unknown>
 
-const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i))
-
 /** Declares what the visits share, and starts the handlers that stay for the whole run. Returns an access key. */
 export async function prepare(service: Client): Promise<Site['credentials']> {
   const { admin } = service
@@ -49,7 +48,7 @@ export async function prepare(service: Client): Promise<Site['credentials']> {
   await service.stream('events').declare({ retention: RETENTION })
   await service.respond('ask.echo', ({ body }) => body)
   await service.respond('ask.words', async function* () {
-    yield* times(MESSAGES, String)
+    yield* listOf(MESSAGES, String)
   })
   const orders = service.queue('orders')
   await orders.declare({ results: { ttlMs: 60_000 } })
@@ -64,9 +63,9 @@ export async function prepare(service: Client): Promise<Site['credentials']> {
 const sdk: Visit = async ({ service }) => {
   const id = randomUUID()
   const options = (i: number) => ({ correlationId: id, key: `${id}-${i % 5}`, dedupId: `${id}-${i}` })
-  const orders = await Promise.all(times(MESSAGES, (i) => service.publish(`orders.${id}`, i, options(i))))
+  const orders = await Promise.all(listOf(MESSAGES, (i) => service.publish(`orders.${id}`, i, options(i))))
   equal(await service.queue('orders').result(orders.at(-1)!.id), MESSAGES - 1)
-  await Promise.all(times(MESSAGES, async () => equal((await service.request('ask.echo', TEXT)).body, TEXT)))
+  await Promise.all(listOf(MESSAGES, async () => equal((await service.request('ask.echo', TEXT)).body, TEXT)))
   ok((await service.timeline(id)).messages.length > 0)
 }
 
@@ -113,7 +112,7 @@ const amqp: Visit = async ({ token, portOf }, opened) => {
     count()
   })
   await channel.consume('amq.rabbitmq.reply-to', count, { noAck: true })
-  times(MESSAGES, () => channel.sendToQueue(queue, Buffer.from(TEXT), { correlationId: randomUUID() }))
+  listOf(MESSAGES, () => channel.sendToQueue(queue, Buffer.from(TEXT), { correlationId: randomUUID() }))
   channel.sendToQueue('amq.request.ask.echo', Buffer.from(TEXT), { replyTo: 'amq.rabbitmq.reply-to' })
   await Promise.all([channel.waitForConfirms(), all.promise])
 }
@@ -130,7 +129,7 @@ const kafka: Visit = async ({ token, portOf }, opened) => {
   for (const each of [producer, consumer]) opened.defer(() => each.disconnect())
   const [key, arrived] = [randomUUID(), Promise.withResolvers<void>()]
   await producer.connect()
-  await producer.send({ topic: 'events', messages: times(MESSAGES, () => ({ key, value: TEXT })) })
+  await producer.send({ topic: 'events', messages: listOf(MESSAGES, () => ({ key, value: TEXT })) })
   await consumer.subscribe({ topic: 'events', fromBeginning: true })
   await consumer.run({
     async eachMessage({ message }) {
@@ -145,7 +144,7 @@ const sqs: Visit = async ({ credentials, portOf }, opened) => {
   const client = new SQS({ endpoint, region: 'us-east-1', credentials, useQueueUrlAsEndpoint: false })
   opened.defer(() => client.destroy())
   const { QueueUrl } = await client.createQueue({ QueueName: 'mails' })
-  await client.sendMessageBatch({ QueueUrl, Entries: times(5, (i) => ({ Id: `${i}`, MessageBody: TEXT })) })
+  await client.sendMessageBatch({ QueueUrl, Entries: listOf(5, (i) => ({ Id: `${i}`, MessageBody: TEXT })) })
   // Taking more than was sent also clears what a failed visit has left.
   const { Messages = [] } = await client.receiveMessage({ QueueUrl, MaxNumberOfMessages: 10, WaitTimeSeconds: 5 })
   equal(Messages[0]?.Body, TEXT)
@@ -162,7 +161,7 @@ const redis: Visit = async ({ token, portOf }, opened) => {
       () => each.disconnect(),
     )
   const name = randomUUID()
-  await Promise.all(times(MESSAGES, (i) => client.set(`${name}:${i}`, TEXT, 'EX', 60)))
+  await Promise.all(listOf(MESSAGES, (i) => client.set(`${name}:${i}`, TEXT, 'EX', 60)))
   await subscriber.subscribe(name)
   await Promise.all([once(subscriber, 'message'), client.publish(name, TEXT)])
 
@@ -171,7 +170,7 @@ const redis: Visit = async ({ token, portOf }, opened) => {
   const worker = new Worker('reports', async ({ data }) => data, { connection, removeOnComplete: { count: 100 } })
   for (const each of [queue, events, worker]) opened.defer(() => each.close())
   for (const each of [queue, events, worker] as EventEmitter[]) each.on('error', () => {})
-  const jobs = await queue.addBulk(times(5, (data) => ({ name, data })))
+  const jobs = await queue.addBulk(listOf(5, (data) => ({ name, data })))
   await jobs.at(-1)!.waitUntilFinished(events)
   await queue.trimEvents(100)
 }
