@@ -214,7 +214,8 @@ export async function preventLockout(
   })
   if (!isOpen || (changes?.rights?.admin === true && (await canLogIn(session, changes, signal)))) return
   const why = 'the first user of a cluster without tokens must be able to make others'
-  const how = "give it the permission 'admin', and a password or a token, or a trust rule whose issuer the node knows"
+  const login = "a password or a token, or a trust rule whose issuer the node knows and which has no '*'"
+  const how = `give it the permission 'admin', and ${login}`
   throw new MeshError('Precondition', `${why}: ${how}`)
 }
 
@@ -225,7 +226,9 @@ async function canLogIn(
 ): Promise<boolean> {
   if (password || Object.values(tokens ?? {}).some(Boolean)) return true
   const { issuers = [] } = await session.queries.ask('cluster', {}, { signal })
-  return Object.entries(trust ?? {}).some(([rule, isAdded]) => isAdded && issuers.includes(issuerOfRule(rule)))
+  // A '*' is almost always meant as a wildcard, but matches only itself.
+  const admits = (rule: string) => issuers.includes(issuerOfRule(rule)) && !rule.includes('*')
+  return Object.entries(trust ?? {}).some(([rule, isAdded]) => isAdded && admits(rule))
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {

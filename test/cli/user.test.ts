@@ -236,6 +236,7 @@ it('meshmq user warns of an unknown issuer or a wildcard, and refuses a first ad
   const run = (MESHMQ_TOKEN: string, ...args: string[]) =>
     runCli(['user', ...args], { environment: { MESHMQ_SERVERS: open.url('n1'), MESHMQ_TOKEN } })
   expect((await run('', 'add', 'ann', '--admin', '--trust', 'crop:sub=ann')).stderr).toContain('whose issuer the node')
+  expect((await run('', 'add', 'ann', '--admin', '--trust', 'corp:sub=*')).stderr).toContain("has no '*'")
   expect(await run('', 'add', 'ann', '--admin', '--trust', 'corp:sub=ann')).toMatchObject({ code: 0, stderr: '' })
   const added = await run(await provider.token(), 'add', 'bob', '--trust', 'k8s:sub=a', '--trust', 'certificate:cn=a')
   expect(added).toMatchObject({ code: 0, stderr: expect.stringMatching(/issuer 'k8s'.*'issuers'.*\n.*'tls.clientCa'/) })
