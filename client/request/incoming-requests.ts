@@ -15,6 +15,7 @@ import {
   type RelayedFeedbackItem,
   type ReplyItem,
   type RequestedItem,
+  UNKNOWN_STREAM,
 } from '../../wire/frames/requests.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
@@ -131,7 +132,7 @@ export class IncomingRequests {
       if (feedback[0] === Ending.timedOut) this.#cancel(request, timedOut)
       else if (feedback[0] !== 0) this.#cancel(request, callerLeft)
       else if (request !== undefined && request.cancelledBy === undefined) request.stream?.credited(feedback)
-      else this.#reply([token, null, 'the responder no longer has the stream', { lost: true }])
+      else this.#reply([token, null, UNKNOWN_STREAM, { lost: true }])
     }
   }
 

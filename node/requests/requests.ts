@@ -29,6 +29,7 @@ import {
   type RequestItem,
   readFeedback,
   STREAM_SILENCE_MS,
+  UNKNOWN_STREAM,
 } from '../../wire/frames/requests.ts'
 import { encodeRows } from '../../wire/frames/rows.ts'
 import { limits } from '../../wire/limits.ts'
@@ -73,6 +74,8 @@ const SWEEP_MS = 1_000
  */
 const RESPONDER_WAIT_TIMEOUTS = 3
 const RESPONDER_WAIT_SHARE = 0.8
+/** The longest time that a request is on its way, in peer timeouts. Each node that it passes may park it for one. */
+const TRANSIT_TIMEOUTS = 3
 /** A request fails with `Overloaded` once this many responders have declined it. */
 const DECLINES_MAX = 2
 /** A part without chunks, which carries the ticket of a stream that has not begun. */
@@ -531,6 +534,9 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     if (reply.nonce !== waiting.nonce || (reply.responder ?? waiting.responder) !== waiting.responder) return
     const nowMs = this.#options.clock.now()
     if (reply.isPart) return this.#passPart(reply, waiting, nowMs)
+    // While a session moves, credit can overtake its request. A later credit is answered again if the stream is lost.
+    const isUnknownStream = reply.code === 'Connection' && reply.error === UNKNOWN_STREAM
+    if (isUnknownStream && nowMs - waiting.sentMs < TRANSIT_TIMEOUTS * this.#options.peerTimeoutMs) return
     if (reply.message !== null && this.#options.gateway.session(requester)?.hasRoomForReplies === false) {
       // The requester is too slow, and not the responder.
       waiting.end(Outcome.cancelled, nowMs)

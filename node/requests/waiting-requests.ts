@@ -98,8 +98,14 @@ export class Waiting {
     return this.#hasParts
   }
 
+  /** When this node has sent the request to its responder, or has learned that another node had. */
+  get sentMs(): number {
+    return this.#sentMs
+  }
+
   /** Marks the reply as streamed, unless the window is 0. */
   stream(windowBytes: number, nowMs: number): void {
+    this.#sentMs = nowMs
     this.windowBytes = windowBytes
     this.heardMs = nowMs
     this.reachedMs = nowMs

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { CUSTOMER_REBUILT_MAX } from '../../node/requests/rebuilt-streams.ts'
 import { FrameKind } from '../../wire/frame.ts'
-import { type Feedback, type RequestedItem, STREAM_SILENCE_MS } from '../../wire/frames/requests.ts'
+import { type Feedback, type RequestedItem, STREAM_SILENCE_MS, UNKNOWN_STREAM } from '../../wire/frames/requests.ts'
 import { encodeRows } from '../../wire/frames/rows.ts'
 import type { Client } from '../machine/support/world.ts'
 import { anonymous, Cluster, message, stopClusters } from './request-cluster.ts'
@@ -58,6 +58,36 @@ async function orphaned(user = anonymous) {
   stream.cluster.move(stream.requester, 'n2', 'n1')
   return stream
 }
+
+describe('a responder that does not know a stream', () => {
+  async function unknown() {
+    const stream = await asked()
+    const { cluster, responder, token } = stream
+    const deny = (text = UNKNOWN_STREAM) =>
+      cluster.on('n3').requests.answer([[token, null, text, { lost: true }]], responder.session)
+    return { ...stream, deny }
+  }
+
+  it('does not end it while the request may be under way, since credit can overtake that', async () => {
+    const { cluster, requester, deny, sendPart } = await unknown()
+    deny()
+    sendPart()
+    expect(await cluster.replied(requester, 'n1')).toEqual([[1, part, true, expect.any(String)]])
+  })
+
+  it('ends it later', async () => {
+    const { cluster, requester, deny } = await unknown()
+    await cluster.clock.advance(3_000)
+    deny()
+    expect(await cluster.replied(requester, 'n1')).toEqual([[1, null, 'Connection', UNKNOWN_STREAM]])
+  })
+
+  it('differs from one that ends the stream itself, which is heard at once', async () => {
+    const { cluster, requester, deny } = await unknown()
+    deny('the responder was closed')
+    expect(await cluster.replied(requester, 'n1')).toEqual([[1, null, 'Connection', 'the responder was closed']])
+  })
+})
 
 describe("a stream's ticket", () => {
   it('comes with each part until the requester has shown it', async () => {

@@ -8,7 +8,10 @@ const SLOWEST_MS = 2_500
 /** In these runs, a link comes up just before a node stops (144), or just after it (256, 408). */
 const LATE_LINK_SEEDS = [144, 256, 408]
 
-const seeds = Array.from({ length: runs(150) }, (_, i) => SEED_OFFSET + i + 1)
+/** In these runs, the credit of a stream overtakes its request. */
+const EARLY_CREDIT_SEEDS = [60, 135]
+
+const seeds = [...new Set([...Array.from({ length: runs(150) }, (_, i) => SEED_OFFSET + i + 1), ...EARLY_CREDIT_SEEDS])]
 
 function expectNoHarm({ failures, calls, slowestMs }: RollingRestart): void {
   expect(failures).toEqual([])

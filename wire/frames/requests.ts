@@ -17,6 +17,8 @@ export const FEEDBACK_MS = 1_000
 export const STREAM_SILENCE_MS = 15_000
 /** A responder waits longer for feedback, since either client may take 15 seconds just to notice that its node is silent. */
 export const RESPONDER_SILENCE_MS = 30_000
+/** A responder's answer to credit for a stream that it does not have. The requester's node recognizes it by this text. */
+export const UNKNOWN_STREAM = 'the responder no longer has the stream'
 
 /** A request from a client to its node. The requests of one event-loop turn share a frame. */
 export type RequestItem = readonly [
