@@ -73,6 +73,8 @@ it('A message that is due without a queue becomes a dead letter, and a redrive r
   expect(ready(DEAD_LETTERS)).toEqual([1])
   redrive()
   expect(ready(DEAD_LETTERS, 'meshmq.delayed')).toEqual([1, 0])
+  // It was routed as a new message, without the record of its first failure.
+  expect(world.machine.queues.peek(DEAD_LETTERS, 1)!.deaths).toMatchObject([[{ reason: 'failed', count: 1 }]])
   bind('mail', 'k')
   redrive()
   expect(ready(DEAD_LETTERS, 'meshmq.delayed', 'mail')).toEqual([0, 0, 1])

@@ -372,9 +372,10 @@ export function enqueueLater(
   model.messages.push({ ...message, queue, ...fresh })
 }
 
-/** Enqueues a delayed or scheduled message that is due. */
-export function arrive(model: ModelState, message: ModelMessage, ttlMs: number | undefined): void {
-  remove(model, message)
+/** Enqueues a delayed or scheduled message that is due. One that was redriven to a delay queue is a new one again. */
+export function arrive(model: ModelState, due: ModelMessage, ttlMs: number | undefined): void {
+  remove(model, due)
+  const message = { ...due, deaths: [], trail: undefined, source: undefined }
   const way = wayAfterDelay(model, message)
   if (way !== undefined) {
     const destination = { ...way, headers: way.headers ?? '{}' }
