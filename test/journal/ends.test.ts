@@ -91,6 +91,16 @@ it('A purge of the ready messages is not blamed for a delayed one', async () => 
   expect(copies).toEqual(Array(2).fill(['purged', undefined, undefined]))
 })
 
+it('If a purge has spared delayed messages, a later expiry of the list leaves it unknown which has dropped one', async () => {
+  const rig = new Rig()
+  rig.publish([{ ...withId('a'), delayMs: 5 }, withId('a')])
+  rig.world.machine.inspect((state) => purgeReady(state, state.queues.get('q')!))
+  rig.world.advance(10)
+  rig.publish(withId('a'))
+  rig.world.machine.inspect((state) => purgeReady(state, state.queues.get('q')!, 'expired'))
+  expect(await rig.tell('a')).toEqual(['q unknown', 'q unknown', 'q expired'])
+})
+
 it('The deletion of a queue ends its deliveries, and a new queue of that name is another one', async () => {
   const rig = new Rig()
   rig.publish([withId('a'), withId('a')])

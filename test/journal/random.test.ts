@@ -61,6 +61,25 @@ async function madeUpIn(journal: Journal, entry: Uint8Array) {
 const erasingStreamsOf = (machine: Machine) =>
   machine.inspect(({ streams }) => [...streams.values()].filter(({ kind }) => kind === 'compacted' || kind === 'store'))
 
+/**
+ * A purge names no messages. If one may have spared some, and the next has another cause, the journal cannot know which
+ * of them has dropped a message. The returned set collects the names of such queues.
+ */
+function watchForPurgesThatDisagree(machine: Machine) {
+  const recorder = machine.inspect((state) => state.recorder!)
+  const cleared = recorder.cleared.bind(recorder)
+  const sparingCauses = new Map<number, Set<string | undefined>>()
+  const doubtful = new Set<string>()
+  recorder.cleared = (queue, which, why) => {
+    const { id, name, unsettled, backlog } = queue
+    const earlier = sparingCauses.getOrInsert(id, new Set())
+    if (earlier.values().some((cause) => cause !== why)) doubtful.add(name)
+    if (unsettled > 0 || (which === 'ready' && backlog.delayed + backlog.blocked > 0)) earlier.add(why)
+    cleared(queue, which, why)
+  }
+  return doubtful
+}
+
 it.each(Object.entries(logs))(
   'With %s, the journal knows every end, and has exactly the copies that are queued',
   { timeout: 1_800_000 },
@@ -71,6 +90,7 @@ it.each(Object.entries(logs))(
       const applied = write(log)
       const [machine, random] = [new Machine(), randomOf(log)]
       const journal = journalOf(machine, new Disk(), options)
+      const doubtful = watchForPurgesThatDisagree(machine)
       const madeUp = new Map<number, number[]>()
       let isUnclear = false
       for (const [i, effects] of applied.effects.entries()) {
@@ -89,7 +109,7 @@ it.each(Object.entries(logs))(
         for (const { end } of copies) ends.add(end)
         if (isUnclear) continue
         compared++
-        expect(copies.filter(({ end }) => end === 'unknown')).toEqual([])
+        expect(copies.filter(({ end, queue }) => end === 'unknown' && !doubtful.has(queue))).toEqual([])
         const queued = Object.groupBy(
           copies.filter(({ end }) => end === 'queued'),
           ({ queue }) => queue,
