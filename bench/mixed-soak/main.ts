@@ -13,7 +13,7 @@ import { integer } from '../option-values.ts'
 import { formatFigure, sleep, tableLine } from '../stats/figures.ts'
 import { bytesIn, describeMachine, requireRealDisk } from '../stats/system.ts'
 import { trendOf } from '../stats/trend.ts'
-import { type Protocol, prepare, type Site, type Visit, visits } from './visits.ts'
+import { fillKeyHistory, type Protocol, prepare, type Site, type Visit, visits } from './visits.ts'
 
 const MIB = 1024 * 1024
 /** At this load, the default limits of the log and the journal would take longer than the run to fill. */
@@ -55,6 +55,7 @@ try {
   const credentials = await prepare(service)
   const anyPortOf = (protocol: Protocol) => portOf(protocol, Math.floor(NODES * Math.random()))
   const site = { service, provider, token, credentials, portOf: anyPortOf }
+  await fillKeyHistory(site)
   for (const [name, [visit, pauseMs]] of Object.entries(visits)) void repeat(name, visit, site, pauseMs)
   await watch()
   judge()
@@ -74,7 +75,7 @@ async function repeat(name: string, visit: Visit, site: Site, pauseMs: number): 
       counts[name]!.done++
     } catch (error) {
       counts[name]!.failed++
-      console.error(`${name}: ${error}`)
+      console.error(`${new Date().toISOString()} ${name}: ${error}`)
     }
     await inTime(opened.disposeAsync()).catch(() => {})
   }

@@ -18,6 +18,7 @@ import { listOf } from '../features/feature.ts'
 const MESSAGES = 50
 const TEXT = 'x'.repeat(1_024)
 const RETENTION = { ageMs: 300_000 }
+const HISTORY_KEYS = 70_000
 const HOST = '127.0.0.1'
 
 export type Protocol = 'main' | 'amqp' | 'kafka' | 'sqs' | 'redis'
@@ -58,6 +59,19 @@ export async function prepare(service: Client): Promise<Site['credentials']> {
     return body
   })
   return { accessKeyId: key.id, secretAccessKey: key.secret }
+}
+
+/**
+ * A node remembers a bounded number of Redis keys that were created or deleted. The visits would take more than an hour
+ * to reach these bounds, which would look like a leak.
+ */
+export async function fillKeyHistory({ token, portOf }: Site): Promise<void> {
+  const client = new Redis({ host: HOST, port: portOf('redis'), password: token })
+  for (let keys = 0; keys < HISTORY_KEYS; keys += 1_000) {
+    const name = randomUUID()
+    await Promise.all(listOf(1_000, (i) => client.set(`${name}:${i}`, TEXT, 'EX', 1)))
+  }
+  client.disconnect()
 }
 
 const sdk: Visit = async ({ service }) => {
