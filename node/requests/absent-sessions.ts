@@ -21,7 +21,7 @@ export interface AbsentSessionsOptions {
 }
 
 /** Why a session is absent. */
-type Cause = 'ended' | 'disconnected' | 'nodeLost'
+export type Cause = 'ended' | 'disconnected' | 'nodeLost'
 
 interface Absence {
   readonly sinceMs: number

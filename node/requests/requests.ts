@@ -46,7 +46,7 @@ import type { RequestInbox } from '../peers/ports.ts'
 import type { PeerNote, PeerReply, PeerRequest, WaitsNote } from '../peers/request-codec.ts'
 import type { SessionWatcher } from '../replica/ports.ts'
 import type { Replica } from '../replica/replica.ts'
-import { AbsentSessions } from './absent-sessions.ts'
+import { AbsentSessions, type Cause } from './absent-sessions.ts'
 import { CutOffs } from './cut-offs.ts'
 import { Outgoing, type UnsentHandler } from './outgoing.ts'
 import { ParkedReplies } from './parked-replies.ts'
@@ -375,7 +375,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Called when a checkpoint was installed. Sessions may have been attached elsewhere in the skipped entries. */
   resync(): void {
     for (const to of this.#moves.attachmentsOfHeld()) this.#attached(to)
-    for (const [, , { responder }] of this.#waiting.filter(() => true)) this.#watch(responder)
+    // A checkpoint does not tell why a session is detached, so the responder gets the longer time.
+    for (const [, , { responder }] of this.#waiting.filter(() => true)) this.#watch(responder, 'nodeLost')
   }
 
   /**
@@ -420,11 +421,11 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    * Records a responder as absent if its session is already detached. The state machine will not report that detachment
    * again.
    */
-  #watch(responder: number): void {
+  #watch(responder: number, cause: Cause = 'disconnected'): void {
     const { machine } = this.#options.replica
     if (responder === 0 || machine.sessions.get(responder)?.attachment !== undefined) return
     if (this.#moves.hasEnded(responder)) this.#absent.detached(responder, 'ended')
-    else if (!this.#absent.isAwaited(responder)) this.#absent.detached(responder, 'disconnected')
+    else if (!this.#absent.isAwaited(responder)) this.#absent.detached(responder, cause)
   }
 
   #problem(
