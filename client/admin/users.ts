@@ -16,7 +16,7 @@ import {
 } from '../../wire/model/permissions/types.ts'
 import { deniedProblem, permissionProblem } from '../../wire/model/permissions/validation.ts'
 import { ALL_QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
-import { issuerOfRule, trustProblem } from '../../wire/model/trust.ts'
+import { trustProblem, trustWarnings } from '../../wire/model/trust.ts'
 import type { CallOptions } from '../base/abort.ts'
 import type { Settings } from '../base/connect-options.ts'
 import { flag, shown } from '../base/option-values.ts'
@@ -225,10 +225,8 @@ async function canLogIn(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   if (password || Object.values(tokens ?? {}).some(Boolean)) return true
-  const { issuers = [] } = await session.queries.ask('cluster', {}, { signal })
-  // A '*' is almost always meant as a wildcard, but matches only itself.
-  const admits = (rule: string) => issuers.includes(issuerOfRule(rule)) && !rule.includes('*')
-  return Object.entries(trust ?? {}).some(([rule, isAdded]) => isAdded && admits(rule))
+  const cluster = await session.queries.ask('cluster', {}, { signal })
+  return Object.entries(trust ?? {}).some(([rule, isAdded]) => isAdded && trustWarnings([rule], cluster).length === 0)
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {
