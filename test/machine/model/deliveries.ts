@@ -161,24 +161,31 @@ function take(
       )
     })
     // After a move, copies have no records, and may go to several consumers in any order of their effects.
-    const message = copies.find((each) => each.attempts + 1 === effect.attempts[i]) ?? copies[0]
+    const message = copies.find((each) => problemsOfDelivery(effect, i, each).length === 0) ?? copies[0]
     if (message === undefined) {
       problems.push(`message ${index}/${position} with ${deaths.length} deaths was not due`)
       continue
     }
-    if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
-      problems.push('the transferred flag is wrong')
-    if (!isDeepStrictEqual(effect.locations?.[i], locationOf(message))) problems.push('the offset is wrong')
-    if ((effect.neverFailed?.[i] ?? false) !== (message.attempts > 0 && message.failures === 0))
-      problems.push('the neverFailed flag is wrong')
-    const attempt = message.attempts + 1
-    if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
+    problems.push(...problemsOfDelivery(effect, i, message))
     const deadlineMs = model.timeMs + consumer.visibilityTimeoutMs
     if (message.holds !== undefined) message.holds.isReplaceable = false
     got.set(message, { is: 'open', consumer, delivery: ++consumer.lastDelivery, deadlineMs, isKept: false })
     taken.push(message)
   }
   return taken
+}
+
+/** Returns what the effect's delivery number `i` says wrongly, if it is a delivery of this message. */
+function problemsOfDelivery(effect: Deliver, i: number, message: ModelMessage): string[] {
+  const problems: string[] = []
+  if ((effect.transferred?.[i] ?? false) !== (message.trail !== undefined))
+    problems.push('the transferred flag is wrong')
+  if (!isDeepStrictEqual(effect.locations?.[i], locationOf(message))) problems.push('the offset is wrong')
+  if ((effect.neverFailed?.[i] ?? false) !== (message.attempts > 0 && message.failures === 0))
+    problems.push('the neverFailed flag is wrong')
+  const attempt = message.attempts + 1
+  if (effect.attempts[i] !== attempt) problems.push(`attempt ${effect.attempts[i]}, not ${attempt}`)
+  return problems
 }
 
 /**
