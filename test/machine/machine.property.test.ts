@@ -59,8 +59,9 @@ it('The state that is added for the adapters fills all their sections', () => {
   ]
   const wanted = [...ADAPTER_SECTIONS, ...rare, ...names.map((name) => Section[name])]
   const withAlarm = new Set([...added.sections, ...withMemoryAlarm(added).sections])
-  for (const sections of [withAlarm, overload(added).sections])
-    expect(wanted.filter((section) => !sections.has(section))).toEqual([])
+  expect(wanted.filter((section) => !withAlarm.has(section))).toEqual([])
+  const { sections } = overload(added)
+  expect([...wanted, Section.held, Section.pendingPolicies].filter((section) => !sections.has(section))).toEqual([])
 })
 
 describe('random logs of all features together', () => {
@@ -103,20 +104,25 @@ describe('random logs of all features together', () => {
         if (best !== undefined) coverage.seeCheckpoint(overload(best.version >= 5 ? withAdapters(best) : best))
       }
     }
-    // The model knows no producers and no keyspace, so they are added to checkpoints in the same way.
-    const produceSome = () => {
-      for (const each of checkpoints) {
-        const adds = each.version >= 5 && ADAPTER_SECTIONS.some((section) => coverage.gainWith(each, section) > 0)
-        if (adds) coverage.seeCheckpoint(withMemoryAlarm(withAdapters(each)))
+    // The model knows no producers and no keyspace, so they are added to checkpoints in the same way. An old version
+    // cannot get all their sections, so a batch tries each section only once with each version.
+    const produceSome = (fresh: readonly Restart[]) => {
+      const tried = new Set<string>()
+      for (const each of fresh.filter(({ version }) => version >= 5)) {
+        const untried = [...each.sections].filter((section) => !tried.has(`${each.version} ${section}`))
+        if (!ADAPTER_SECTIONS.some((section) => coverage.gainWith({ sections: untried }, section) > 0)) continue
+        for (const section of untried) tried.add(`${each.version} ${section}`)
+        coverage.seeCheckpoint(withMemoryAlarm(withAdapters(each)))
       }
     }
     const { seed = Date.now() } = fc.readConfigureGlobal()
     for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
       isSearching = batch > 0
       wanted = [...coverage.missing]
+      const earlier = checkpoints.length
       await fc.assert(property, { numRuns: batch === 0 ? fewRuns(200) : BATCH_LOGS, seed: seed + batch })
       if (!hasAllRuns) return
-      produceSome()
+      produceSome(checkpoints.slice(earlier))
       overloadSome()
     }
     expect([...coverage.missing]).toEqual([])

@@ -275,7 +275,7 @@ export class Coverage {
   }
 
   /** How many pairs of sections the checkpoint would add if it had the section `further` too. */
-  gainWith({ sections }: Restart, further: Section): number {
+  gainWith({ sections }: { readonly sections: Iterable<number> }, further: Section): number {
     return [...sections].filter((section) => this.missing.has(pairText(section, further))).length
   }
 

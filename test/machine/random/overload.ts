@@ -69,7 +69,8 @@ export function overload({ chunks }: Restart): Restart {
     apply(alarm('none'))
   }
   // A policy of the random log must not limit the busy queues.
-  const unlimited = { type: 'setPolicy', policy: 'busy', pattern: '^busy', definition: {}, priority: 9 } as const
+  const forAllQueues = { type: 'setPolicy', definition: {}, ...(machine.version >= 10 && { amqpOnly: false }) } as const
+  const unlimited = { ...forAllQueues, policy: 'busy', pattern: '^busy', priority: 9 }
   if (machine.version >= 6) apply(control(unlimited), control({ ...unlimited, operator: true }))
   for (const queue of QUEUES) {
     apply(control({ type: 'declareQueue', queue }))
@@ -81,7 +82,7 @@ export function overload({ chunks }: Restart): Restart {
   }
   // The last entry cannot give all these queues their policy, so some stay pending.
   const slow = machine.version < 6 ? [] : [0, 1, 2, 3, 4].map((number) => `slow.${slowName(number)}`)
-  const policy = { type: 'setPolicy', virtualHost: 'slow', policy: 'p', pattern: SLOW_PATTERN, definition: {} } as const
+  const policy = { ...forAllQueues, virtualHost: 'slow', policy: 'p', pattern: SLOW_PATTERN }
   if (slow.length > 0) apply(control({ type: 'addVirtualHost', virtualHost: 'slow' }))
   for (const queue of slow) apply(control({ type: 'declareQueue', queue }))
   const [kept, ...cancelled] = Array.from({ length: CONSUMERS }, (_, i) => nextId(i))

@@ -299,8 +299,9 @@ export const scenes: readonly { readonly reaches: RegExp; readonly entries: read
           yield control({ type: 'consume', queue: 'few', prefetch: 1, visibilityTimeoutMs: 100 })
           yield control({ type: 'listen', pattern: name })
           yield publish(['#few'])
-          yield { ...publish(['later']), attributes: { delayMs: 50 } }
         }
+        yield operator.control({ type: 'setUser', user: 'eve', quotas: { queuedMessages: null } })
+        for (const _ of [1, 2]) yield { ...publish(['later']), attributes: { delayMs: 50 } }
       }),
     ],
   },

@@ -2,6 +2,7 @@
 
 import { Section } from '../../../node/machine/checkpoint/format/section.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
+import { DEFAULT_RESIDENT_PREFIXES } from '../../../wire/model/management/keyspace.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
 import { opening } from '../kafka/producers/client.ts'
 import { type Restart, restart } from '../random/restarts.ts'
@@ -13,7 +14,7 @@ import { call, multi, piece, script } from './resident/commands.ts'
 export const REDIS_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
   ...[Section.redisGroups, Section.readerConsumers, Section.pendingEntries],
-  ...[Section.keyStates, Section.blockedPops, Section.keyCreations],
+  ...[Section.keyStates, Section.blockedPops, Section.keyCreations, Section.residentPrefixes],
   ...[Section.scriptAndConversionValues, Section.scripts, Section.conversions, Section.scriptDigest],
 ]
 
@@ -42,10 +43,11 @@ export function withRedis({ chunks }: Restart): Restart {
         multi('ZADD huey.schedule.app 1 a'),
         multi(script(call('ZPOPMIN huey.schedule.app'))),
       ]),
+      { kind: 'control', ...sender(8), command: { type: 'setResidentPrefixes', prefixes: DEFAULT_RESIDENT_PREFIXES } },
     )
   // The pop comes last, since any later transaction of its session would end its wait.
   const pop: Operation = { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 }
-  frames.push(pipelineFrame(sender(machine.version >= 7 ? 8 : 5), [{ operations: [pop] }]))
+  frames.push(pipelineFrame(sender(machine.version >= 7 ? 9 : 5), [{ operations: [pop] }]))
   machine.apply(
     index,
     1,
