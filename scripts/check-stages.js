@@ -120,7 +120,7 @@ function furtherStages(seed) {
       lane: 'filling',
     })),
     // Only with all their runs do the simulations assert which cases they have reached.
-    { ...tests('simulation', ALL_RUNS), name: 'simulation-all-runs', lane: 'filling' },
+    ...inShards(4, { ...tests('simulation', ALL_RUNS), name: 'simulation-all-runs', lane: 'filling' }),
     { name: 'search-tests', command: `node scripts/search.ts ${seed} ${SEARCH_SECONDS}`, lane: 'filling' },
     ...Object.keys(SIMULATORS).map((name) => ({
       name: `planted-${name}`,
@@ -130,7 +130,7 @@ function furtherStages(seed) {
 
     ...[
       { name: 'releases', command: `${ALL_RUNS} npx vitest run test/releases test/proof/upgrade`, hasTests: true },
-      tests('full-heap', ALL_RUNS),
+      ...inShards(4, tests('full-heap', ALL_RUNS)),
       installing('identity', tests('identity-providers')),
       installing('windows', { name: 'windows', command: 'node scripts/check-wine.js' }),
       installing('job-frameworks', tests('job-frameworks')),
@@ -149,6 +149,15 @@ function furtherStages(seed) {
 /** Runs the test files with this need (test/tiers.ts). */
 function tests(need, environment = '') {
   return { name: need, command: `${environment} npm run test:with -- ${need}`.trimStart(), hasTests: true }
+}
+
+/** Splits the files of a stage that a slow machine could not finish in the time after which it counts as hung. */
+function inShards(count, stage) {
+  return Array.from({ length: count }, (_, i) => ({
+    ...stage,
+    name: `${stage.name}-${i + 1}`,
+    command: `${stage.command} --shard=${i + 1}/${count}`,
+  }))
 }
 
 /** Stages of two lanes may install at the same time, which neither apt-get nor a shared folder allows. */

@@ -126,7 +126,7 @@ describe('random logs of all features together', () => {
       overloadSome()
     }
     expect([...coverage.missing]).toEqual([])
-  }, 1_800_000)
+  }, 3_600_000)
 
   // The frames were drawn for a state without this alarm, so many of them no longer fit. They must do no harm.
   it('keep the invariants under a critical memory alarm, and do the same after restarts', async () => {

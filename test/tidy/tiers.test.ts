@@ -29,7 +29,7 @@ it('no project overrides the number of workers that a script asks for', async ()
 /** The need of each stage that runs all files with one. */
 function needsOf(isFull: boolean): string[] {
   return stagesOf(isFull, 1).flatMap(({ command }: { command: string }) => {
-    const [, script, argument = ''] = /npm (?:run )?(\S+)(?: -- (\S+))?$/.exec(command) ?? []
+    const [, script, argument = ''] = /npm (?:run )?(\S+)(?: -- (\S+))?(?: --shard=\S+)?$/.exec(command) ?? []
     return /vitest run --mode +(\S+)/.exec(`${scripts[script!]} ${argument}`)?.[1] ?? []
   })
 }
