@@ -91,7 +91,8 @@ const page: Visit = async ({ service, provider, portOf }, opened) => {
   const client = await connect({ servers: `ws://${HOST}:${portOf('main')}`, token, logger: false })
   opened.defer(() => client.close({ timeoutMs: 1_000 }))
   const [heard, queued] = [Promise.withResolvers(), Promise.withResolvers()]
-  await client.listen(topic, heard.resolve)
+  // A broadcast may be lost while a node stalls, but then the listener must be told.
+  await client.listen(topic, heard.resolve, { onMissed: () => heard.resolve(undefined) })
   await client.subscribe(topic, queued.resolve)
   const followed = client.stream('notices').read({ key: subject, from: 'first' }).next()
   const sent = [service.broadcast(topic, TEXT), service.publish(topic, TEXT, { key: subject })]
