@@ -10,6 +10,7 @@ import { type Rabbitmq, startRabbitmq } from './rabbitmq.ts'
 import { VIRTUAL_HOSTS } from './scenario.ts'
 import { seeds } from './seeds.ts'
 import { showFailure, shrink } from './shrink.ts'
+import { STABLE_LEADER } from './stable-leader.ts'
 
 const HANG_MS = 60_000
 /** Shrinking a scenario that hangs tries many more that hang. */
@@ -21,7 +22,7 @@ let isShrinking = false
 
 beforeAll(async () => {
   rabbitmq = await startRabbitmq(await freePorts(3), VIRTUAL_HOSTS)
-  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } })
+  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' }, ...STABLE_LEADER })
   const client = await connect({ servers: mesh.urls })
   await client.admin.addVirtualHost(VIRTUAL_HOSTS[1])
   await client.close()

@@ -13,6 +13,7 @@ import { freePorts } from '../support/place.ts'
 import { Random } from '../support/random.ts'
 import { type Rabbitmq, startRabbitmq } from './rabbitmq.ts'
 import { seeds } from './seeds.ts'
+import { STABLE_LEADER } from './stable-leader.ts'
 
 const HOUR_MS = 3_600_000
 const CLASSIC = ['orders.a', 'orders.b', 'Jobs 1é']
@@ -40,7 +41,7 @@ let brokers: { readonly theirs: Broker; readonly ours: Broker }
 beforeAll(async () => {
   const ports = await freePorts(4)
   rabbitmq = await startRabbitmq(ports, ['/'])
-  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' } })
+  mesh = await LoopbackMesh.start({ amqp: { listen: '127.0.0.1:0' }, ...STABLE_LEADER })
   brokers = {
     theirs: { url: `http://127.0.0.1:${ports[3]}`, amqpPort: rabbitmq.port },
     ours: { url: mesh.url('n1'), amqpPort: mesh.node('n1').amqpPort! },

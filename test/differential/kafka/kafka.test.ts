@@ -5,6 +5,7 @@ import { KAFKA, portOf } from '../../adapters/kafka/cluster.ts'
 import { LoopbackMesh } from '../../integration/mesh.ts'
 import { freePorts } from '../../support/place.ts'
 import { seeds } from '../seeds.ts'
+import { STABLE_LEADER } from '../stable-leader.ts'
 import { type Kafka, startKafka } from './broker.ts'
 import { compare, showMismatch, showSequence, shrink } from './compare.ts'
 import { consumerProtocolCases, runCase } from './consumer-protocol.ts'
@@ -21,7 +22,7 @@ let isShrinking = false
 
 beforeAll(async () => {
   kafka = await startKafka(await freePorts(2))
-  mesh = await LoopbackMesh.start(KAFKA)
+  mesh = await LoopbackMesh.start({ ...KAFKA, ...STABLE_LEADER })
 }, 360_000)
 
 afterAll(() => Promise.all([kafka?.close(), mesh?.close()]))
