@@ -113,6 +113,8 @@ function furtherStages(seed) {
     faults('faults-store', 'store', 'kill,partition,lag,lost-writes', '', 120),
     faults('faults-link', 'link', 'kill,partition,clients,lost-writes', '', 120),
     { name: 'planted-faults', command: 'npm run jepsen -- selftest --quick' },
+    // It ends with a fault run, which is inconclusive unless it gets prompt CPU time.
+    installing('windows', { name: 'windows', command: 'node scripts/check-wine.js' }),
 
     ...Object.keys(SIMULATORS).map((name) => ({
       name: `search-${name}`,
@@ -132,7 +134,6 @@ function furtherStages(seed) {
       { name: 'releases', command: `${ALL_RUNS} npx vitest run test/releases test/proof/upgrade`, hasTests: true },
       ...inShards(4, tests('full-heap', ALL_RUNS)),
       installing('identity', tests('identity-providers')),
-      installing('windows', { name: 'windows', command: 'node scripts/check-wine.js' }),
       installing('job-frameworks', tests('job-frameworks')),
     ].map((stage) => ({ ...stage, lane: 'processes' })),
     ...[
