@@ -139,7 +139,15 @@ export class History {
     )
     // The start is computed from the machine's time, which differs from the wall clock by its rounding.
     const begun = stays.filter(({ copy }) => copy.arrivedMs <= startedMs + 1)
-    return begun.find(({ isDoubtful }) => !isDoubtful) ?? begun.at(-1) ?? stays[0]
+    const isSure = ({ isDoubtful }: Stay) => !isDoubtful
+    // If the wall clock was set back during the attempt, the start seems to lie before the stay that it belongs to.
+    return (
+      begun.find(isSure) ??
+      begun.findLast(({ mayBeInFlight }) => mayBeInFlight) ??
+      stays.find(isSure) ??
+      begun.at(-1) ??
+      stays[0]
+    )
   }
 
   #addAttempt({ copy: { attempts } }: Stay, attempt: Attempt): void {

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { purgeReady } from '../../node/machine/lifecycle/queues.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { DEAD_LETTERS } from '../../wire/model/names.ts'
+import { entryOf } from '../machine/support/frames.ts'
 import { resultOf } from '../machine/support/world.ts'
 import { Rig, withId } from './rig.ts'
 
@@ -99,6 +100,23 @@ it('If a purge has spared delayed messages, a later expiry of the list leaves it
   rig.publish(withId('a'))
   rig.world.machine.inspect((state) => purgeReady(state, state.queues.get('q')!, 'expired'))
   expect(await rig.tell('a')).toEqual(['q unknown', 'q unknown', 'q expired'])
+})
+
+it('A wall clock that is set back during an attempt does not give the attempt to a purged copy', async () => {
+  const rig = new Rig()
+  const { app, world } = rig
+  rig.publish({ delayMs: 600_000 })
+  app.queue('r', 't', { durable: true })
+  rig.publish(withId('a'))
+  world.machine.inspect((state) => purgeReady(state, state.queues.get('q')!))
+  world.advance(100)
+  app.control({ type: 'move', queue: 'r', to: 'q' })
+  world.advance(1)
+  app.control({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1_000 })
+  const setBackMs = rig.wallMs + 1_000 - 50
+  world.timeMs += 1_000
+  world.applyBytes(entryOf(world.timeMs, [], setBackMs, setBackMs))
+  expect(await rig.tell('a')).toEqual(['q purged; r moved by a move; q [timedOut] queued'])
 })
 
 it('The deletion of a queue ends its deliveries, and a new queue of that name is another one', async () => {
