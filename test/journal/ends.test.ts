@@ -119,6 +119,24 @@ it('A wall clock that is set back during an attempt does not give the attempt to
   expect(await rig.tell('a')).toEqual(['q purged; r moved by a move; q [timedOut] queued'])
 })
 
+it('A wall clock that is set back before an expiry does not give the expiry to a purged copy', async () => {
+  const rig = new Rig()
+  const { app, world } = rig
+  rig.publish({})
+  app.consume('q', 1)
+  app.queue('r', 't', { durable: true })
+  rig.publish(withId('a'))
+  app.control(purge)
+  app.control({ type: 'configureQueue', queue: 'q', settings: { ttlMs: 10 } })
+  world.advance(100)
+  app.control({ type: 'move', queue: 'r', to: 'q' })
+  world.advance(1)
+  const setBackMs = rig.wallMs - 50
+  world.timeMs += 20
+  world.applyBytes(entryOf(world.timeMs, [], setBackMs, setBackMs))
+  expect(await rig.tell('a')).toEqual([`q purged by app; r moved by a move; q expired; ${DEAD_LETTERS} queued`])
+})
+
 it('The deletion of a queue ends its deliveries, and a new queue of that name is another one', async () => {
   const rig = new Rig()
   rig.publish([withId('a'), withId('a')])
