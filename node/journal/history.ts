@@ -81,7 +81,9 @@ export class History {
       words[at + word] === 0 ? undefined : this.#sight.client(table()[words[at + word]!] as Format.ClientRow)
     const outcome = (head >> Format.DETAIL_SHIFT) & Format.OUTCOME_MASK
     const startedMs = type === Format.LEFT ? atMs : atMs - words[at + Format.TOOK_MS]!
-    const stay = this.#stayOf(queue, position, startedMs, atMs) ?? this.#begin(queue, position, startedMs)
+    // Every open stay has begun before a departure, even if the wall clock was set back in between.
+    const begunByMs = type === Format.LEFT ? Number.POSITIVE_INFINITY : startedMs
+    const stay = this.#stayOf(queue, position, begunByMs) ?? this.#begin(queue, position, startedMs)
     if (stay === undefined) return
     stay.seen()
     const who = clientAt(Format.WHO)
@@ -133,22 +135,13 @@ export class History {
    * A queue may have a message twice, as after a seek of its group. An event then goes to the oldest stay that had begun
    * by `startedMs` and cannot have ended unseen.
    */
-  #stayOf({ id, origin }: Format.QueueRow, position: LogPosition, startedMs: number, atMs: number): Stay | undefined {
+  #stayOf({ id, origin }: Format.QueueRow, position: LogPosition, startedMs: number): Stay | undefined {
     const stays = (this.stays.get(id) ?? []).filter(
       ({ isOpen, at, queue }) => isOpen && at === position && queue.origin?.queue === origin?.queue,
     )
-    // The start is computed from the machine's time, which differs from the wall clock by its rounding. An
-    // arrival that seems to come after the event shows only that the wall clock was set back.
-    const begun = stays.filter(({ copy }) => copy.arrivedMs <= startedMs + 1 || copy.arrivedMs > atMs)
-    const isSure = ({ isDoubtful }: Stay) => !isDoubtful
-    // If the wall clock was set back during the attempt, the start seems to lie before the stay that it belongs to.
-    return (
-      begun.find(isSure) ??
-      begun.findLast(({ mayBeInFlight }) => mayBeInFlight) ??
-      stays.find(isSure) ??
-      begun.at(-1) ??
-      stays[0]
-    )
+    // The start is computed from the machine's time, which differs from the wall clock by its rounding.
+    const begun = stays.filter(({ copy }) => copy.arrivedMs <= startedMs + 1)
+    return begun.find(({ isDoubtful }) => !isDoubtful) ?? begun.at(-1) ?? stays[0]
   }
 
   #addAttempt({ copy: { attempts } }: Stay, attempt: Attempt): void {

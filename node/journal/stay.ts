@@ -43,11 +43,6 @@ export class Stay {
     return this.#hasGap || this.#purge !== undefined
   }
 
-  /** Whether the stay is doubtful, but may have gone on because the message was in flight. */
-  get mayBeInFlight(): boolean {
-    return this.#hasGap || ((this.#purge?.bits ?? 0) & HAS_IN_FLIGHT) !== 0
-  }
-
   /** An event shows that the message was still in the queue. */
   seen(): void {
     this.#hasGap = false

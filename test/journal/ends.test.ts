@@ -102,21 +102,19 @@ it('If a purge has spared delayed messages, a later expiry of the list leaves it
   expect(await rig.tell('a')).toEqual(['q unknown', 'q unknown', 'q expired'])
 })
 
-it('A wall clock that is set back during an attempt does not give the attempt to a purged copy', async () => {
+it('An attempt stays with a copy that a purge has spared, though another copy arrives meanwhile', async () => {
   const rig = new Rig()
   const { app, world } = rig
-  rig.publish({ delayMs: 600_000 })
   app.queue('r', 't', { durable: true })
-  rig.publish(withId('a'))
+  rig.publish({ ...withId('a'), delayMs: 5 })
   world.machine.inspect((state) => purgeReady(state, state.queues.get('q')!))
+  world.advance(10)
+  const { consumer } = app.consume('q', 1)
   world.advance(100)
   app.control({ type: 'move', queue: 'r', to: 'q' })
   world.advance(1)
-  app.control({ type: 'consume', queue: 'q', prefetch: 1, visibilityTimeoutMs: 1_000 })
-  const setBackMs = rig.wallMs + 1_000 - 50
-  world.timeMs += 1_000
-  world.applyBytes(entryOf(world.timeMs, [], setBackMs, setBackMs))
-  expect(await rig.tell('a')).toEqual(['q purged; r moved by a move; q [timedOut] queued'])
+  app.settle(consumer, 1, 1)
+  expect(await rig.tell('a')).toEqual(['q [acknowledged] acknowledged by app; r moved by a move; q queued'])
 })
 
 it('A wall clock that is set back before an expiry does not give the expiry to a purged copy', async () => {

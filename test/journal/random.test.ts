@@ -61,23 +61,34 @@ async function madeUpIn(journal: Journal, entry: Uint8Array) {
 const erasingStreamsOf = (machine: Machine) =>
   machine.inspect(({ streams }) => [...streams.values()].filter(({ kind }) => kind === 'compacted' || kind === 'store'))
 
-/**
- * A purge names no messages. If one may have spared some, and the next has another cause, the journal cannot know which
- * of them has dropped a message. The returned set collects the names of such queues.
- */
-function watchForPurgesThatDisagree(machine: Machine) {
+/** Watches a machine for the two cases in which docs/internals/JOURNAL.md allows the end `unknown` without a gap. */
+function watchForDoubts(machine: Machine) {
   const recorder = machine.inspect((state) => state.recorder!)
-  const cleared = recorder.cleared.bind(recorder)
-  const sparingCauses = new Map<number, Set<string | undefined>>()
-  const doubtful = new Set<string>()
+  const [begin, cleared] = [recorder.begin.bind(recorder), recorder.cleared.bind(recorder)]
+  const purges: { id: number; why: unknown; sparesDelayed: boolean; hasInFlight: boolean; byMs: number }[] = []
+  const doubtfulByMs = new Map<string, number>()
+  let [latestMs, wallAheadMs, wasSetBack] = [0, Number.NEGATIVE_INFINITY, false]
+  recorder.begin = (index, data, wallMs, timeMs) => {
+    latestMs = Math.max(latestMs, wallMs)
+    wasSetBack ||= wallMs - timeMs < wallAheadMs
+    wallAheadMs = wallMs - timeMs
+    begin(index, data, wallMs, timeMs)
+  }
   recorder.cleared = (queue, which, why) => {
     const { id, name, unsettled, backlog } = queue
-    const earlier = sparingCauses.getOrInsert(id, new Set())
-    if (earlier.values().some((cause) => cause !== why)) doubtful.add(name)
-    if (unsettled > 0 || (which === 'ready' && backlog.delayed + backlog.blocked > 0)) earlier.add(why)
+    const hasInFlight = unsettled > 0
+    for (const earlier of purges.filter((each) => each.id === id && each.why !== why)) {
+      if (earlier.sparesDelayed || (earlier.hasInFlight && hasInFlight && which === 'queue'))
+        doubtfulByMs.set(name, Math.max(earlier.byMs, doubtfulByMs.get(name) ?? 0))
+    }
+    const sparesDelayed = which === 'ready' && backlog.delayed + backlog.blocked > 0
+    purges.push({ id, why, sparesDelayed, hasInFlight, byMs: latestMs })
     cleared(queue, which, why)
   }
-  return doubtful
+  return (copy: Copy & { id: string }, all: readonly (Copy & { id: string })[]) => {
+    const isTwice = all.some((other) => other !== copy && other.id === copy.id && other.queue === copy.queue)
+    return copy.arrivedMs <= (doubtfulByMs.get(copy.queue) ?? 0) || (wasSetBack && isTwice && copy.attempts.length > 0)
+  }
 }
 
 it.each(Object.entries(logs))(
@@ -90,7 +101,7 @@ it.each(Object.entries(logs))(
       const applied = write(log)
       const [machine, random] = [new Machine(), randomOf(log)]
       const journal = journalOf(machine, new Disk(), options)
-      const doubtful = watchForPurgesThatDisagree(machine)
+      const isDoubtful = watchForDoubts(machine)
       const madeUp = new Map<number, number[]>()
       let isUnclear = false
       for (const [i, effects] of applied.effects.entries()) {
@@ -109,7 +120,7 @@ it.each(Object.entries(logs))(
         for (const { end } of copies) ends.add(end)
         if (isUnclear) continue
         compared++
-        expect(copies.filter(({ end, queue }) => end === 'unknown' && !doubtful.has(queue))).toEqual([])
+        expect(copies.filter((copy) => copy.end === 'unknown' && !isDoubtful(copy, copies))).toEqual([])
         const queued = Object.groupBy(
           copies.filter(({ end }) => end === 'queued'),
           ({ queue }) => queue,
